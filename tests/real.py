@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from lockflight.adapters.api_client import KubeClient
-from lockflight.adapters.charts import ChartCache
+from lockflight.adapters.charts import DownloadedCharts
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.helm_program import HelmEnvironment
@@ -22,6 +22,7 @@ from lockflight.policy.plans.model import deployer_user
 from lockflight.ports.charts import PulledChart
 from tests.apiserver import connected
 from tests.documents import parsed
+from tests.registry_clients import chart_cache
 from tests.waiting import eventually
 
 SAMPLE = Path(__file__).parent / "data/charts" / "sample"
@@ -98,10 +99,10 @@ def push(cluster: ClusterLike, chart: Path, folder: Path) -> None:
     shutil.rmtree(packed)
 
 
-def make_charts(cluster: ClusterLike, folder: Path, *, max_bytes: int = 1_048_576) -> ChartCache:
+def make_charts(cluster: ClusterLike, folder: Path, *, max_bytes: int = 1_048_576) -> DownloadedCharts:
     """The Charts adapter with a separate cache."""
     environment = HelmEnvironment(folder, str(cluster.kubeconfig()))
-    return ChartCache(helm_binary(cluster), environment, folder, max_bytes=max_bytes, plain_http=[cluster.registry])
+    return chart_cache(helm_binary(cluster), environment, folder, max_bytes=max_bytes, plain_http=[cluster.registry])
 
 
 def make_helm(cluster: ClusterLike, client: KubeClient, folder: Path, *, engine: str = "") -> HelmCli:

@@ -14,7 +14,8 @@ import structlog
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.archive import FolderArchive, open_archive
 from lockflight.adapters.archive_copy import CopiedArchive
-from lockflight.adapters.charts import ChartCache
+from lockflight.adapters.chart_downloads import ChartDownloads
+from lockflight.adapters.charts import DownloadedCharts
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.cluster_tokens import ClusterTokens
 from lockflight.adapters.clusters import Connections
@@ -185,6 +186,7 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
         plain_http = settings.plain_http_registries
         logins = Logins(machine, environment.registry_credentials, settings.registry_identities, plain_http)
         registries = RegistryClient(machine, logins, plain_http)
+        downloads = ChartDownloads(settings.helm_binary, environment, registries, settings.chart_max_bytes)
         metrics_servers = PrometheusServers(settings.metrics_credentials)
         stack.push_async_callback(metrics_servers.close)
         deps = Deps(
@@ -197,19 +199,8 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
             tool_settings=KubeToolSettings(client, clusters, machine),
             clusters=clusters,
             tokens=ClusterTokens(client, clusters, tunnels, settings.root_namespace),
-            charts=ChartCache(
-                settings.helm_binary,
-                environment,
-                settings.cache_dir,
-                max_bytes=settings.chart_max_bytes,
-                client=registries,
-            ),
-            images=ImageRegistries(
-                clock,
-                environment.registry_credentials,
-                mirrors=settings.image_mirrors,
-                client=registries,
-            ),
+            charts=DownloadedCharts(downloads, settings.cache_dir, settings.chart_max_bytes),
+            images=ImageRegistries(clock, registries, settings.image_mirrors),
             events=await stack.enter_async_context(events),
             metrics=metrics,
             leadership=leader,

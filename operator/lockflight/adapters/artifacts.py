@@ -8,7 +8,7 @@ from yarl import URL
 from lockflight.adapters.answers import Answer
 from lockflight.adapters.logins import Login
 from lockflight.adapters.registry_client import REFUSALS, RegistryClient, RegistryConnection
-from lockflight.api.schema import at, read_json
+from lockflight.api.schema import at
 from lockflight.policy.common.digests import content_digest
 from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, Artifact
 from lockflight.policy.targets.deployers.objects import one_line
@@ -63,7 +63,7 @@ class _Upload:
 
     async def _write(self, method: str, url: URL, content: bytes, kind: str = "application/octet-stream") -> Answer:
         answer = await self._connection.write_registry(method, url, content, kind, api=self._api, repository=self._path)
-        if HTTPStatus.OK <= answer.status < HTTPStatus.MULTIPLE_CHOICES:
+        if answer.is_success:
             return answer
         advice = "check that the repository exists and accepts OCI artifacts"
         if answer.status in REFUSALS:
@@ -76,8 +76,5 @@ class _Upload:
 
 def _errors(answer: Answer) -> list[object]:
     """The messages in an answer that has the form of the distribution specification."""
-    try:
-        errors = at(read_json(answer.body), "errors")
-    except ValueError:
-        return []
+    errors = answer.fields.get("errors")
     return [at(error, "message") for error in errors] if isinstance(errors, list) else []

@@ -22,14 +22,13 @@ from lockflight.adapters.answers import Answer, is_page, rate_limit
 from lockflight.adapters.chart_index import MAX_INDEX_BYTES, chart_reference, resolve_reference
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.logins import Login
-from lockflight.adapters.process import Finished, run
+from lockflight.adapters.process import Finished, program, run
 from lockflight.adapters.registry_client import REFUSALS, RegistryClient
 from lockflight.api import reasons
 from lockflight.api.release import Chart
-from lockflight.memory import MIB
+from lockflight.memory import MIB, files
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import BusyError, PortError, RefusedError, UnreachableError
-lazy from lockflight.adapters.pki import write_private
 
 _PULL_SECONDS = 60.0
 _PROBE_SECONDS = 10.0
@@ -73,7 +72,8 @@ class ChartDownloads:
     """Downloads charts. A login reaches Helm in a private file that exists only for that download."""
 
     def __init__(self, helm: str, environment: HelmEnvironment, client: RegistryClient, max_bytes: int) -> None:
-        self._helm = helm
+        """Raises FileNotFoundError without the helm program."""
+        self._helm = program(helm)
         self._environment = environment
         self._client = client
         self._max_bytes = max_bytes
@@ -155,7 +155,7 @@ class ChartDownloads:
         helpers = [name for name in stored.helpers.values() if shutil.which(_HELPER + name, path=env["PATH"])]
         if config := stored.for_helm(host, login, helpers):
             with disk(self._environment.scratch):
-                write_private(folder / "logins.json", json.dumps(config).encode())
+                files.replace(folder / "logins.json", json.dumps(config).encode(), is_private=True)
         plain_http = ["--plain-http"] if chart.oci and host in self._client.plain_http else []
         folders = ["--destination", str(folder), "--content-cache", str(folder / "content")]
         env = {**env, "HELM_REGISTRY_CONFIG": str(folder / "logins.json")}

@@ -2,38 +2,22 @@
 
 import asyncio
 import json
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Protocol
 
 from lockflight.adapters.chart_archive import UNREADABLE, read_contents, schema_errors
-from lockflight.adapters.chart_downloads import ChartDownloads, chart_host, chart_title, disk, too_large
+from lockflight.adapters.chart_downloads import chart_host, chart_title, disk, too_large
 from lockflight.adapters.chart_eviction import ChartArchives
-from lockflight.adapters.clock import SystemClock
-from lockflight.adapters.helm_program import HelmEnvironment
-from lockflight.adapters.logins import Logins
-from lockflight.adapters.process import program
-from lockflight.adapters.registry_client import RegistryClient
 from lockflight.api import reasons
 from lockflight.api.release import Chart
-from lockflight.memory import MIB, files
+from lockflight.memory import files
 from lockflight.memory.places import Places
 from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.versions import is_same_chart_version
 from lockflight.ports.charts import ChartError, PulledChart, combine_errors
-
-
-def check_schemas(archive: bytes, chart_name: str) -> None:
-    """Raise ChartError if a schema of the chart or of a subchart refers to an external document.
-
-    Raises tarfile.TarError, OSError and EOFError if the archive cannot be read.
-    """
-    errors = schema_errors(archive, chart_name)
-    if errors:
-        raise combine_errors(errors)
-
 
 # Chart archives on disk, each with a note that describes it. Archives are verified at every use.
 
@@ -62,7 +46,8 @@ def _inspect(data: bytes, chart_name: str) -> tuple[ChartNote | None, list[Chart
         note = ChartNote(archive=content_digest(data), name=contents.name, version=contents.version, checked=_CHECKED)
         errors += contents.errors
     with _collecting(errors, chart_name):
-        check_schemas(data, chart_name)
+        if of_schemas := schema_errors(data, chart_name):
+            errors.append(combine_errors(of_schemas))
     return note, errors
 
 
@@ -206,25 +191,3 @@ class DownloadedCharts:
         if not task.cancelled():
             # Retrieved here because the caller may be gone, and asyncio reports errors that nobody retrieved.
             task.exception()
-
-
-class ChartCache(DownloadedCharts):
-    """The charts of the operator, which pulls them with the logins of the platform team."""
-
-    def __init__(
-        self,
-        binary: str,
-        environment: HelmEnvironment,
-        folder: Path,
-        *,
-        max_bytes: int = 10 * MIB,
-        plain_http: Collection[str] = (),
-        client: RegistryClient | None = None,
-    ) -> None:
-        """``plain_http``: the registries (host:port) that are contacted without TLS.
-
-        ``client`` takes the place of ``plain_http``, and of the credentials in ``environment``.
-        """
-        clock = SystemClock()
-        client = client or RegistryClient(clock, Logins(clock, environment.registry_credentials), plain_http)
-        super().__init__(ChartDownloads(program(binary), environment, client, max_bytes), folder, max_bytes)

@@ -22,6 +22,7 @@ from lockflight.adapters.tunnel import Tunnels
 from lockflight.api.address import address_of
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.schema import METADATA_LIST
+from lockflight.memory import files
 from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
 from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.clusters import Contact
@@ -305,8 +306,5 @@ def _write(folder: Path, access: ClusterAccess) -> Path:
     contents["kubeconfig"] = yaml.safe_dump(config).encode()
     for name, content in contents.items():
         # Replaced in one step, because Helm's process may be reading it.
-        new = folder / f".{name}"
-        new.touch(mode=0o600)
-        new.write_bytes(content)
-        new.replace(folder / name)
+        files.replace(folder / name, content, is_private=True)
     return folder / "kubeconfig"

@@ -86,28 +86,19 @@ class HelmCli:
         """
         self._commands = HelmCommands(binary, environment, engine)
         self._environment = environment
-        self._client = client
+        self.client = client
         self._clock = clock
         self._storage = HelmStorage(client)
         self.tool_revisions = ToolRevisions(client, self._storage, history_max)
         self._definitions = Definitions(client)
         self._logs = PodLogs(client)
         self._history_max = history_max
-        self._check_lease = check_lease
+        self.check_lease = check_lease
         self._renderer = HelmRenderer(self._commands, environment.scratch)
         self._running: dict[tuple[str, str], asyncio.Task[Any]] = {}
         self._capabilities: tuple[datetime, Capabilities] | None = None
         delete_leftovers(environment.scratch)
         post_renderer.install_plugin(environment.plugins)
-
-    @property
-    def client(self) -> KubeClient:
-        """The connection to its cluster."""
-        return self._client
-
-    def check_lease(self) -> None:
-        """Raise NotLeaderError if another operator may deploy to its cluster."""
-        self._check_lease()
 
     async def revisions(
         self, namespace: str, application: str | None, *, fresh: bool = True, adopted: Collection[str] = ()
@@ -216,10 +207,7 @@ class HelmCli:
         limits = _Limits(step.timeout, step.timeout * (1 + _WAITS_FOR_A_HOOK * hooks))
 
         async def run() -> HelmResult:
-            result = await self._run(step.namespace, args, limits, options=options)
-            if result.interrupted:
-                result = await self._run(step.namespace, args, limits, separate_process=True, options=options)
-            return limits.result(result)
+            return limits.result(await self._run_repeatable(step.namespace, args, limits, options=options))
 
         return await self._one_at_a_time(step.namespace, name, run())
 
@@ -230,7 +218,7 @@ class HelmCli:
 
     async def unlock(self, namespace: str, helm_release: str, revision: int) -> None:
         """Mark a pending revision as failed; no effect if it is not pending. Raises PortError."""
-        self._check_lease()
+        self.check_lease()
         await self._storage.unlock(namespace, helm_release, revision)
 
     def cancel(self, namespace: str, helm_release: str) -> None:
@@ -335,9 +323,7 @@ class HelmCli:
                 *("--post-renderer", post_renderer.PLUGIN, "--post-renderer-args", str(plan)),
                 *("--revision", str(job.revision)),
             ]
-            result = await self._run(job.namespace, args, limits, approve=approval.refuse)
-            if result.interrupted:
-                result = await self._run(job.namespace, args, limits, separate_process=True, approve=approval.refuse)
+            result = await self._run_repeatable(job.namespace, args, limits, approve=approval.refuse)
         if approval.difference is not None:
             self._capabilities = None
             return unapproved_result(approval.difference)
@@ -351,7 +337,7 @@ class HelmCli:
             return False
         objects = await asyncio.to_thread(lambda: definitions_in(archive.read_bytes(), job.approved.planned))
         if objects:
-            self._check_lease()
+            self.check_lease()
             try:
                 await self._definitions.apply(job.namespace, objects, only_missing=job.keep_definitions)
             except RefusedError as error:
@@ -379,9 +365,7 @@ class HelmCli:
         except PortError as error:
             return refused_result(f"Helm's storage in {namespace}: {error}")
         args, limits = ["test", helm_release, *_timeout(timeout)], _Limits.of(timeout, objects, "test")
-        result = await self._run(namespace, args, limits)
-        if result.interrupted:
-            result = await self._run(namespace, args, limits, separate_process=True)
+        result = await self._run_repeatable(namespace, args, limits)
         log = await self._logs_of_tests(namespace, result)
         revision, no_tests = 0 if result.code else revision_of(result), not any(map(runs_a_test, objects))
         return replace(limits.result(result), revision=revision, log=log, no_tests=no_tests)
@@ -440,7 +424,7 @@ class HelmCli:
                 seen = "" if separate_process else listed_version
                 return await run(argv, listed_version=seen, approve=approve, options=options)
             own = replace(own, before=unfinished - 1)
-            self._check_lease()
+            self.check_lease()
             await self._storage.set_status(namespace, helm_release, unfinished, resumption.status)
             args = ["resume", helm_release, str(unfinished), "--description", resumption.description]
             # The caller has compared the revision of a rollback with the one that it returns to.
@@ -477,8 +461,7 @@ class HelmCli:
         """The revision created by our own action. Marked as failed if it was left pending.
 
         This happens when ``rollback`` or ``uninstall`` receive a signal, when a pre-rollback hook fails, and when Helm
-        is
-        killed. Returns 0 if there is no such revision, or if the storage cannot be read.
+        is killed. Returns 0 if there is no such revision, or if the storage cannot be read.
         """
         try:
             latest = await self._storage.latest(namespace, helm_release)
@@ -486,7 +469,7 @@ class HelmCli:
                 return 0
             if latest.status.pending:
                 # Without the Lease, the revision may belong to the next leader.
-                self._check_lease()
+                self.check_lease()
                 if own.action == "uninstall":
                     await self._storage.end_uninstall(namespace, latest, own.status_before)
                 else:
@@ -495,6 +478,11 @@ class HelmCli:
             # The next read of the storage will find it pending and unlock it.
             return 0
         return latest.revision
+
+    async def _run_repeatable(self, namespace: str, argv: Sequence[str], limits: _Limits, **how: Any) -> Finished:
+        """Like ``_run``. A command that is interrupted together with others runs again in a process of its own."""
+        result = await self._run(namespace, argv, limits, **how)
+        return await self._run(namespace, argv, limits, separate_process=True, **how) if result.interrupted else result
 
     async def _run(  # noqa: PLR0913
         self,
@@ -518,7 +506,7 @@ class HelmCli:
             return await self._commands.act(
                 args,
                 seconds=seconds,
-                before=self._check_lease,
+                before=self.check_lease,
                 separate_process=separate_process,
                 listed_version=listed_version,
                 approve=approve,
@@ -546,7 +534,7 @@ class HelmCli:
     async def _capabilities_within(self, max_age: timedelta) -> Capabilities:
         now = self._clock.now()
         if self._capabilities is None or now - self._capabilities[0] >= max_age:
-            self._capabilities = (now, await discover(self._client))
+            self._capabilities = (now, await discover(self.client))
         return self._capabilities[1]
 
 

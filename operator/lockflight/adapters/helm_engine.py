@@ -10,7 +10,7 @@ import os
 import signal
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -412,7 +412,9 @@ async def _read_answers(engine: _Process, errors: asyncio.Task[None]) -> None:
         engine.kill()
         await engine.process.wait()
         await asyncio.wait({errors}, timeout=1.0)
-        died = Finished(-1, b"", _last_error(engine.errors), overflowed=overflowed, interrupted=True)
+        died = replace(_ENGINE_ENDED, overflowed=overflowed)
+        if ran_out_of_memory(engine.errors.decode(errors="replace")):
+            died = replace(died, err="Error: the Helm engine ran out of memory")
         for waiting in engine.waiting.values():
             if not waiting.done():
                 waiting.set_result(died)
@@ -448,9 +450,3 @@ def _finished(answer: Mapping[str, Any]) -> Finished:
         err=f"Error: {error}" if error else "",
         overflowed=bool(answer.get("overflowed")),
     )
-
-
-def _last_error(errors: bytes) -> str:
-    if b"out of memory" in errors or b"cannot allocate memory" in errors:
-        return "Error: the Helm engine ran out of memory"
-    return _ENGINE_ENDED.err

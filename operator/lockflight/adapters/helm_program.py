@@ -41,8 +41,7 @@ class HelmEnvironment:
         self._server = server
         self._home = root / "helm"
         # Next to Helm's home, not inside: the home is a separate volume, and the container runtime creates its parent
-        # folders
-        # as root, so that the operator could not write there.
+        # folders as root, so that the operator could not write there.
         self.scratch = root / "scratch"
         """Location of private temporary folders."""
         self.plugins = self._home / "data" / "plugins"

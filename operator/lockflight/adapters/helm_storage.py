@@ -30,7 +30,7 @@ from lockflight.ports.helm import Recorded, RenderError
 # Up to 18 digits without leading zeros: Helm uses 64-bit numbers and writes them only in this form.
 _SECRET = re.compile(r"^sh\.helm\.release\.v1\.(?P<name>.+)\.v(?P<revision>[1-9][0-9]{0,17})$")
 _TIME = re.compile(r"[0-9]{1,11}")
-_MAX_RECORD_BYTES = 64 * 1_048_576
+_MAX_RECORD_BYTES = 64 * MIB
 _ABANDONED = "Lockflight: the action that created this revision ended before it was complete"
 _PARTLY_REMOVED = "Lockflight: its removal failed, and may have deleted objects"
 _NOT_REMOVED = "Lockflight: its removal ended at a hook, and deleted nothing"
@@ -124,7 +124,7 @@ class HelmStorage:
     async def _earlier_status(self, namespace: str, revision: Revision) -> HelmStatus | None:
         if revision.stored in self._earlier:
             return self._earlier[revision.stored]
-        path = secrets_path(namespace, f"sh.helm.release.v1.{revision.helm_release}.v{revision.revision}")
+        path = secrets_path(namespace, secret_name(revision.helm_release, revision.revision))
         try:
             secret = await self._client.get(path, impersonate=plan.deployer_user(namespace))
             text = (secret.get("data") or {}).get("release", "")
@@ -201,7 +201,7 @@ class HelmStorage:
     ) -> bool:
         """Returns whether the revision could get that status. ``is_intact`` takes back the mark of an uninstall."""
         user = plan.deployer_user(namespace)
-        path = secrets_path(namespace, f"sh.helm.release.v1.{helm_release}.v{revision}")
+        path = secrets_path(namespace, secret_name(helm_release, revision))
         secret = await self._client.get(path, impersonate=user)
         before = _status(secret["metadata"].get("labels") or {})
         if before is status is HelmStatus.DEPLOYED:
@@ -227,7 +227,7 @@ class HelmStorage:
 
     async def recorded(self, namespace: str, helm_release: str, revision: int) -> Recorded | None:
         """The content of a revision; None if it does not exist or cannot be read. Raises PortError."""
-        path = secrets_path(namespace, f"sh.helm.release.v1.{helm_release}.v{revision}")
+        path = secrets_path(namespace, secret_name(helm_release, revision))
         try:
             secret = await self._client.get(path, impersonate=plan.deployer_user(namespace))
         except GoneError:
@@ -239,6 +239,11 @@ class HelmStorage:
             return replace(recorded, stored=_version(secret["metadata"]))
         except KeyError, TypeError, ValueError, OSError, EOFError, zlib.error, RenderError:
             return None
+
+
+def secret_name(helm_release: str, revision: int) -> str:
+    """The name of the Secret that stores a revision."""
+    return f"sh.helm.release.v1.{helm_release}.v{revision}"
 
 
 def secrets_path(namespace: str, *name: str) -> str:
@@ -300,7 +305,7 @@ def _unpacked(text: str) -> dict[str, Any]:
     unpacking = zlib.decompressobj(wbits=31)
     data = unpacking.decompress(base64.b64decode(base64.b64decode(text)), _MAX_RECORD_BYTES)
     if unpacking.unconsumed_tail:
-        msg = f"it is larger than {_MAX_RECORD_BYTES // 1_048_576} MiB when unpacked"
+        msg = f"it is larger than {_MAX_RECORD_BYTES // MIB} MiB when unpacked"
         raise ValueError(msg)
     release = read_json(data)
     if not isinstance(release, dict):
@@ -400,5 +405,10 @@ def _with_status(text: str, status: HelmStatus, description: str, *, is_intact: 
     release["info"] |= {"status": status.value, **({"description": description} if description else {})}
     if is_intact:
         release["info"].pop("deleted", None)
-    packed = gzip.compress(json.dumps(release, ensure_ascii=False).encode(), compresslevel=9)
-    return base64.b64encode(base64.b64encode(packed)).decode()
+    return packed(release)
+
+
+def packed(release: Mapping[str, Any]) -> str:
+    """Encodes a release for Helm's storage."""
+    compressed = gzip.compress(json.dumps(release, ensure_ascii=False).encode(), compresslevel=9)
+    return base64.b64encode(base64.b64encode(compressed)).decode()

@@ -5,14 +5,13 @@ The client is our own, because the Helm engine, which has a library for it, is n
 
 import asyncio
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 from http import HTTPStatus
-from pathlib import Path
 from typing import Final
 
 from lockflight.adapters.answers import Answer
-from lockflight.adapters.logins import Login, Logins
+from lockflight.adapters.logins import Login
 from lockflight.adapters.registry_client import MAX_MANIFEST_BYTES, REFUSALS, RegistryClient
 from lockflight.memory.places import Places
 from lockflight.policy.common.digests import content_digest
@@ -37,23 +36,11 @@ _ASK_AGAIN_WITH_GET: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWE
 class ImageRegistries:
     """Resolves tags to digests. Answers are kept for a minute, so releases with the same images ask only once."""
 
-    def __init__(
-        self,
-        clock: Clock,
-        credentials: Path,
-        *,
-        mirrors: Mapping[str, str] | None,
-        plain_http: Collection[str] = (),
-        client: RegistryClient | None,
-    ) -> None:
-        """``credentials``: a Docker configuration file, which may be missing. It is read again for every question.
-
-        ``mirrors``: by registry, where its images are instead. ``plain_http``: the registries (host:port) without TLS.
-        ``client`` takes the place of ``credentials`` and ``plain_http``.
-        """
+    def __init__(self, clock: Clock, client: RegistryClient, mirrors: Mapping[str, str]) -> None:
+        """``mirrors``: by registry, where its images are instead."""
         self._clock = clock
-        self._client = client or RegistryClient(clock, Logins(clock, credentials), plain_http)
-        self._mirrors = dict(mirrors or {})
+        self._client = client
+        self._mirrors = mirrors
         self._asking: dict[ImageName, asyncio.Task[str]] = {}
         self._known: dict[ImageName, tuple[datetime, str]] = {}
         self._silent: dict[str, tuple[datetime, str]] = {}

@@ -16,7 +16,9 @@ from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.helm_program import Capabilities
 from lockflight.adapters.helm_render import HelmRenderer, may_look_up
 from lockflight.adapters.images import ImageRegistries
+from lockflight.adapters.logins import Logins
 from lockflight.adapters.process import Finished, program, run
+from lockflight.adapters.registry_client import RegistryClient
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.release import Chart
@@ -96,5 +98,5 @@ class OwnHelm:
             Path(os.environ.get("DOCKER_CONFIG") or "~/.docker", "config.json"),
         )
         file = next((each for each in files if each.expanduser().is_file()), files[0]).expanduser()
-        plain_http = hosts if self._plain_http else ()
-        return ImageRegistries(SystemClock(), file, mirrors=mirrors, plain_http=plain_http, client=None)
+        clock, plain_http = SystemClock(), hosts if self._plain_http else ()
+        return ImageRegistries(clock, RegistryClient(clock, Logins(clock, file), plain_http), mirrors)

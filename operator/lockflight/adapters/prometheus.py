@@ -18,8 +18,9 @@ from yarl import URL
 from lockflight.adapters import network
 from lockflight.adapters.answers import Service, TooLargeError, bounded_pause, explain_page
 from lockflight.adapters.clock import SystemClock
+from lockflight.adapters.kubeconfig_files import SERVICE_ACCOUNT
 from lockflight.adapters.prometheus_answers import QueryAnswer
-from lockflight.adapters.prometheus_logins import SERVICE_ACCOUNT, MetricsLogins, Request
+from lockflight.adapters.prometheus_logins import MetricsLogins, Request
 from lockflight.api.common import parse_duration
 from lockflight.memory.places import Places
 from lockflight.policy.promotions.analysis.servers import MetricsLogin, MetricsServer

@@ -20,7 +20,6 @@ from lockflight.ports.operator import Clock
 lazy from lockflight.adapters import cloud_identity
 lazy from lockflight.adapters.cloud_identity import aws_signature
 
-SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _KEYS: Final = ("token", "username", "password", "ca.crt", "tls.crt", "tls.key")
 _RIGHTS: Final = {
     MetricsLogin.AWS: "allow aps:QueryMetrics on the workspace to the role of the operator's serviceAccount",

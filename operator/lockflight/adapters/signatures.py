@@ -53,14 +53,10 @@ class SignatureVerifier:
                     cached = self._known[key] = await asyncio.to_thread(_judge, attestation, trust, self._roots)
             except VerifierError as error:
                 # Not remembered: the next attempt may work.
-                return _not_checked(error)
+                return UntrustedSignature(f"gave a signature that cannot be verified now: {error}", is_error=True)
             if len(self._known) > _MAX_KEPT:
                 self._known.popitem(last=False)
         return cached
-
-
-def _not_checked(error: VerifierError) -> UntrustedSignature:
-    return UntrustedSignature(f"gave a signature that cannot be verified now: {error}", is_error=True)
 
 
 def _judge(attestation: str, trust: Trust, roots: Mapping[str, str]) -> Signature:

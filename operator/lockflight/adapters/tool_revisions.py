@@ -4,16 +4,13 @@ So history, drift checks, and rollbacks work in the same way for all deployers.
 """
 
 import asyncio
-import base64
-import gzip
-import json
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient
-from lockflight.adapters.helm_storage import HelmStorage, secrets_path
+from lockflight.adapters.helm_storage import HelmStorage, packed, secret_name, secrets_path
 from lockflight.api.common import Manifest
 from lockflight.api.schema import annotation
 from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
@@ -44,11 +41,11 @@ class ToolRevisions:
             "apiVersion": "v1",
             "kind": "Secret",
             "metadata": {
-                "name": _secret_name(name, new.revision),
+                "name": secret_name(name, new.revision),
                 "labels": {**new.labels, **labels, "createdAt": str(int(now.timestamp()))},
             },
             "type": "helm.sh/release.v1",
-            "data": {"release": await asyncio.to_thread(_packed, namespace, new, now)},
+            "data": {"release": await asyncio.to_thread(_stored_form, namespace, new, now)},
         }
         try:
             await self._client.write("POST", secrets_path(namespace), secret, impersonate=deployer_user(namespace))
@@ -67,7 +64,7 @@ class ToolRevisions:
         # A failure deletes nothing: the rollback needs an earlier revision.
         surplus = max(0, len(earlier) + 1 - self._history_max) if deployed and self._history_max else 0
         for each in earlier[:-1][:surplus]:
-            path = secrets_path(namespace, _secret_name(helm_release, each.revision))
+            path = secrets_path(namespace, secret_name(helm_release, each.revision))
             with suppress(GoneError):
                 await self._client.write("DELETE", path, _OPTIONS, impersonate=deployer_user(namespace))
             self._storage.note_change(namespace, helm_release)
@@ -76,7 +73,7 @@ class ToolRevisions:
         """Remove the labels of a tool."""
         await self._client.write(
             "PATCH",
-            secrets_path(namespace, _secret_name(helm_release, revision)),
+            secrets_path(namespace, secret_name(helm_release, revision)),
             {"metadata": {"labels": dict.fromkeys(TOOL_LABELS)}},
             content_type=MERGE_PATCH,
             impersonate=deployer_user(namespace),
@@ -84,11 +81,7 @@ class ToolRevisions:
         self._storage.note_change(namespace, helm_release)
 
 
-def _secret_name(helm_release: str, revision: int) -> str:
-    return f"sh.helm.release.v1.{helm_release}.v{revision}"
-
-
-def _packed(namespace: str, new: NewRevision, now: datetime) -> str:
+def _stored_form(namespace: str, new: NewRevision, now: datetime) -> str:
     """Encode the revision as Helm stores it, without the chart's files, which no later Helm action needs."""
     time = now.isoformat().replace("+00:00", "Z")
     release = {
@@ -102,8 +95,7 @@ def _packed(namespace: str, new: NewRevision, now: datetime) -> str:
         "hooks": [_hook(obj) for obj in new.objects if is_hook(obj)],
         "apply_method": "ssa",
     }
-    packed = gzip.compress(json.dumps(release, ensure_ascii=False).encode())
-    return base64.b64encode(base64.b64encode(packed)).decode()
+    return packed(release)
 
 
 def _hook(obj: Manifest) -> Mapping[str, Any]:

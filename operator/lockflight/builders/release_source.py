@@ -33,8 +33,6 @@ from lockflight.policy.supply_chain.git import matches_branch, version_tags
 from lockflight.readers.checkout import WITHOUT_GIT, Checkout, distinct
 from lockflight.readers.ci_run import CiRun, read_ci_run
 
-MAX_AUTHORS: Final = MAX_RELEASE_AUTHORS
-MAX_SCOPE: Final = MAX_WORK_ITEMS
 MAX_TITLE: Final = 256
 
 _MAIN_BRANCHES: Final = ("main", "master")
@@ -140,9 +138,9 @@ def read_scope(
         key, _, title = " ".join(text.split()).partition(" ")
         if key:
             titles.setdefault(key, (title or key)[:MAX_TITLE])
-    if len(titles) > MAX_SCOPE:
+    if len(titles) > MAX_WORK_ITEMS:
         advice = "count only those after a later commit with --scope-since COMMIT, or none with --scope-since HEAD"
-        msg = f"the work items in the commits: {too_many(len(titles), MAX_SCOPE, advice)}"
+        msg = f"the work items in the commits: {too_many(len(titles), MAX_WORK_ITEMS, advice)}"
         raise CliError(msg)
     return tuple(titles.items())
 
@@ -275,7 +273,7 @@ def _authors(checkout: Checkout, history: _History, given: Sequence[str], remark
     authors = distinct(authors)
     if start is None:
         remarks.append("this clone has no earlier release or tag of a version: all authors in its history count")
-    if len(authors) <= MAX_AUTHORS:
+    if len(authors) <= MAX_RELEASE_AUTHORS:
         return authors
     earlier = (
         "first create a lower version from an earlier commit, which bars its authors, too"
@@ -284,7 +282,7 @@ def _authors(checkout: Checkout, history: _History, given: Sequence[str], remark
     )
     advice = f"whoever was left out could approve their own work, so {earlier}; or instead of --from-git, {WITHOUT_GIT}"
     which = f"the authors since {start.name}" if start is not None else "the authors in this clone"
-    msg = f"{which}: {too_many(len(authors), MAX_AUTHORS, advice)}"
+    msg = f"{which}: {too_many(len(authors), MAX_RELEASE_AUTHORS, advice)}"
     raise CliError(msg)
 
 

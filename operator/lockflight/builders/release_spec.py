@@ -23,6 +23,7 @@ from lockflight.api.release import (
     ScopeItem,
     Source,
 )
+from lockflight.api.schema import at
 from lockflight.memory import files
 from lockflight.policy.common.typed_file import describe_mistake, describe_repeated_keys, read_yaml
 from lockflight.policy.common.yaml import YamlError
@@ -310,15 +311,8 @@ def differences(stored: Any, requested: Any, path: str = "") -> Iterator[str]:
 
 
 def _key(old: Any, new: Any, index: int) -> str:
-    for field in ("name", "type"):
-        if (
-            isinstance(old, Mapping)
-            and isinstance(new, Mapping)
-            and old.get(field)
-            and old.get(field) == new.get(field)
-        ):
-            return str(old[field])
-    return str(index)
+    shared = (at(old, field) for field in ("name", "type") if at(old, field) == at(new, field))
+    return str(next(filter(None, shared), index))
 
 
 def _value_text(value: Any) -> str:

@@ -3,7 +3,7 @@
 A "record" is an entry of a change's ``status.tickets``. To "relay" is to copy a ticket's decision into its approvals.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final, Protocol
@@ -165,11 +165,7 @@ class Cluster:
             new = tuple(edit(change, record) if record.key == key else record for record in old)
             return change if new == old else await self._write_records(change, new)
 
-        for _ in range(_ATTEMPTS - 1):
-            with suppress(ConflictError):
-                return await write(change)
-            change = await self.fresh(change)
-        return await write(change)
+        return await self._despite_conflicts(change, write)
 
     async def set_fields(self, change: ChangeRequest, key: str, **fields: object) -> ChangeRequest:
         """Set fields of a record."""
@@ -186,6 +182,11 @@ class Cluster:
             self.fence()
             return self._written(await self.hub.append_approval(change, approval))
 
+        return await self._despite_conflicts(change, write)
+
+    async def _despite_conflicts(
+        self, change: ChangeRequest, write: Callable[[ChangeRequest], Awaitable[ChangeRequest]]
+    ) -> ChangeRequest:
         for _ in range(_ATTEMPTS - 1):
             with suppress(ConflictError):
                 return await write(change)

@@ -24,6 +24,7 @@ from lockflight.adapters import feed
 from lockflight.adapters.api_client import KubeClient, object_path, path_of
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.git_servers import deployment_log, open_server
+from lockflight.adapters.git_servers.server import Server
 from lockflight.adapters.kube import KubeCluster
 from lockflight.adapters.lease import LeaseLeader
 from lockflight.adapters.tickets import open_system
@@ -100,7 +101,9 @@ class Connector(Collector):
         self._leader = LeaseLeader(client, self._clock, namespace=root, name=CONNECTOR_ACCOUNT, identity=identity)
         hub = KubeConnectorHub(client, self._clock)
         self._cluster = Cluster(hub, root, self._leader.check)
-        logins = GitLogins(settings.git_servers, partial(hub.secret, root), self._open_git_server, self._clock)
+        logins = GitLogins[GitServer](
+            settings.git_servers, partial(hub.secret, root), self._open_git_server, self._clock
+        )
         self._sources = Sources(hub, logins, self._clock, self._leader.check)
         writers = GitLogins(settings.git_servers, partial(hub.secret, root), self._open_deployments, self._clock)
         self._deployments = GitDeployments(hub, root, writers, self._clock, settings.page_address)
@@ -148,15 +151,13 @@ class Connector(Collector):
 
     def _open_git_server(
         self, entry: GitServerEntry, secret: Mapping[str, bytes], on_request: Callable[[], None]
-    ) -> GitServer:
+    ) -> Server:
         return open_server(entry.type, entry.host, secret, self._clock, api_url=entry.api_url, on_request=on_request)
 
     def _open_deployments(
         self, entry: GitServerEntry, secret: Mapping[str, bytes], on_request: Callable[[], None]
     ) -> DeploymentLog:
-        return deployment_log(
-            open_server(entry.type, entry.host, secret, self._clock, api_url=entry.api_url, on_request=on_request)
-        )
+        return deployment_log(self._open_git_server(entry, secret, on_request))
 
     async def _lead(self) -> None:
         await self._leader.lead()

@@ -95,7 +95,7 @@ class Writer:
                 ticket = None if is_first_attempt else await self._lost(record)
             if ticket is None:
                 if not is_first_attempt:
-                    change = await self._renew_intent(change, record)
+                    change = await self.cluster.set_fields(change, key, creating_since=self.clock.now())
                 try:
                     ticket = await self.tickets.create(draft)
                 except RefusedError, BusyError, NotSentError:
@@ -118,9 +118,6 @@ class Writer:
         await self.cluster.set_fields(
             change, key, attached_at=attached_at, earlier_decisions=earlier, problem=None, reported=reported
         )
-
-    async def _renew_intent(self, change: ChangeRequest, record: TicketRecord) -> ChangeRequest:
-        return await self.cluster.set_fields(change, record.key, creating_since=self.clock.now())
 
     async def _record_ticket(self, change: ChangeRequest, key: str, ticket: Ticket) -> ChangeRequest:
         return await self.cluster.set_fields(change, key, id=ticket.id, number=ticket.number, url=ticket.url)

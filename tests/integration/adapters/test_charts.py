@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.api.release import Chart
 from lockflight.devcluster.external import ClusterLike
 from lockflight.ports.charts import ChartError, PulledChart
 from tests.real import SAMPLE, helm_binary, make_charts, push
+from tests.registry_clients import chart_cache
 
 
 class Quiet(http.server.SimpleHTTPRequestHandler):
@@ -121,7 +121,7 @@ async def test_a_digest_of_another_chart_is_refused(cluster: ClusterLike, tmp_pa
 async def test_plain_http_is_used_only_where_configured(cluster: ClusterLike, tmp_path: Path) -> None:
     push(cluster, SAMPLE, tmp_path)
     environment = HelmEnvironment(tmp_path, str(cluster.kubeconfig()))
-    charts = ChartCache(helm_binary(cluster), environment, tmp_path, plain_http=["127.0.0.1:1"])
+    charts = chart_cache(helm_binary(cluster), environment, tmp_path, plain_http=["127.0.0.1:1"])
     with pytest.raises(ChartError, match="HTTP response to HTTPS client") as refused:
         await charts.resolve(oci(cluster))
     assert (refused.value.reason, refused.value.final) == ("RegistryUnreachable", False)

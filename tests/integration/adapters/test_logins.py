@@ -11,7 +11,6 @@ import pytest
 
 from lockflight.adapters import chart_downloads
 from lockflight.adapters.archive_s3 import S3Archive
-from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.logins import Logins
@@ -25,6 +24,7 @@ from tests import clouds
 from tests.clouds import HANG_UP, Response, Service, basic, forward, page
 from tests.company_network import Proxy
 from tests.fakes import FakeClock
+from tests.registry_clients import chart_cache
 from tests.unit.adapters.test_hostile_charts import NOTHING, packed
 from tests.unit.charts.helm import HELM
 from tests.waiting import until
@@ -105,8 +105,8 @@ class Operator:
         listed = [RegistryIdentity(host=host, cloud=cloud) for host, cloud in (identities or {}).items()]
         self.logins = Logins(self.clock, self.file, listed, plain_http)
         client = RegistryClient(self.clock, self.logins, plain_http)
-        self.charts = ChartCache(str(HELM), HelmEnvironment(folder, "none"), folder, client=client)
-        self.images = ImageRegistries(self.clock, self.file, client=client, mirrors=None)
+        self.charts = chart_cache(str(HELM), HelmEnvironment(folder, "none"), folder, client=client)
+        self.images = ImageRegistries(self.clock, client, {})
 
     async def chart(self, host):
         return await self.charts.resolve(Chart(oci=f"oci://{host}/team/sample", version="1.0.0"))

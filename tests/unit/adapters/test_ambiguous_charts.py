@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.api.release import Chart
 from lockflight.ports.charts import ChartError
+from tests.registry_clients import chart_cache
 from tests.unit.adapters.test_hostile_charts import packed
 from tests.unit.charts.helm import HELM
 
@@ -98,7 +98,7 @@ async def test_a_planned_chart_is_not_replaced_by_another_with_its_digest(
     registry: tuple[Registry, str], tmp_path: Path
 ) -> None:
     served, host = registry
-    charts = ChartCache(str(HELM), HelmEnvironment(tmp_path, "none"), tmp_path, plain_http=[host])
+    charts = chart_cache(str(HELM), HelmEnvironment(tmp_path, "none"), tmp_path, plain_http=[host])
     by_tag = Chart(oci=f"oci://{host}/charts/sample", version="1.0.0")
     served.serve("reviewed")
     planned = await charts.pull(by_tag, await charts.resolve(by_tag))
@@ -120,7 +120,7 @@ async def test_other_bytes_under_the_same_digest_are_detected_on_a_new_node(
     for name in ("reviewed", "hostile"):
         served.serve(name)
         folder = tmp_path / name
-        charts = ChartCache(str(HELM), HelmEnvironment(folder, "none"), folder, plain_http=[host])
+        charts = chart_cache(str(HELM), HelmEnvironment(folder, "none"), folder, plain_http=[host])
         found.append(await charts.pull(chart, served.index))
     assert found[0].digest == found[1].digest
     assert found[0].archive != found[1].archive

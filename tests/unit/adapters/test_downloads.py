@@ -13,10 +13,11 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from lockflight.adapters.chart_downloads import disk
-from lockflight.adapters.charts import ChartCache
+from lockflight.adapters.charts import DownloadedCharts
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.api.release import Chart
 from lockflight.ports.charts import CacheError, ChartError
+from tests.registry_clients import chart_cache
 from tests.unit.adapters.test_hostile_charts import NOTHING, packed
 from tests.unit.charts.helm import HELM
 
@@ -86,10 +87,10 @@ async def chart(registry: Registry) -> AsyncIterator[Chart]:
     await server.close()
 
 
-def cache(chart: Chart, folder: Path, **limits: int) -> ChartCache:
+def cache(chart: Chart, folder: Path, **limits: int) -> DownloadedCharts:
     assert chart.oci is not None
     host = chart.oci.removeprefix("oci://").partition("/")[0]
-    return ChartCache(str(HELM), HelmEnvironment(folder, "none"), folder, plain_http=[host], **limits)
+    return chart_cache(str(HELM), HelmEnvironment(folder, "none"), folder, plain_http=[host], **limits)
 
 
 @pytest.mark.parametrize("broken", ["short", "cut off"])

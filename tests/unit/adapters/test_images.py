@@ -15,6 +15,7 @@ from aiohttp.test_utils import TestServer
 from lockflight.adapters.images import ImageRegistries
 from lockflight.ports.charts import ImageError
 from tests.fakes import FakeClock
+from tests.registry_clients import registry_client
 
 DIGEST = "sha256:" + "a" * 64
 METADATA = "169.254.169.254"
@@ -60,7 +61,7 @@ def clock() -> FakeClock:
 def images(host: str, tmp_path: Path, clock: FakeClock) -> ImageRegistries:
     (tmp_path / "config.json").write_text(json.dumps({"auths": {host: {"auth": BASIC.removeprefix("Basic ")}}}))
     mirrors = {"docker.io": f"{host}/hub"}
-    return ImageRegistries(clock, tmp_path / "config.json", mirrors=mirrors, plain_http=[host], client=None)
+    return ImageRegistries(clock, registry_client(clock, tmp_path / "config.json", [host]), mirrors)
 
 
 async def test_the_digest_of_the_index_is_added_to_the_name(

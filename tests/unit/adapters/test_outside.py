@@ -13,6 +13,7 @@ from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.notify import Messenger
 from lockflight.policy.notifications.addresses import HTTP, MAIL, parse_address
 from tests.fakes.clock import FakeClock
+from tests.registry_clients import registry_client
 from tests.unit.adapters.test_notify import MAIL_TO_CAB, POST
 from tests.waiting import until
 
@@ -45,7 +46,8 @@ async def mail(host: str) -> None:
 
 
 async def image(host: str) -> None:
-    await ImageRegistries(FakeClock(), Path("none"), mirrors=None, client=None).resolve(f"{host}/app:1")
+    clock = FakeClock()
+    await ImageRegistries(clock, registry_client(clock, Path("none")), {}).resolve(f"{host}/app:1")
 
 
 @pytest.mark.parametrize("ask", [post, mail, image])

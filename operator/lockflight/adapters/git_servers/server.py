@@ -34,14 +34,6 @@ _NOT_IN_REFS: Final = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|(^|/)\.|
 
 
 @dataclass(frozen=True, slots=True)
-class Pushed:
-    """The fields ``pushers`` and ``last_push`` of a pull request."""
-
-    by: tuple[str, ...] | None
-    at: datetime | None
-
-
-@dataclass(frozen=True, slots=True)
 class Cache:
     """What the pull requests of one reading share."""
 
@@ -304,16 +296,19 @@ class Server(ABC):
         """Build the pull request's facts. ``merged`` is None unless the branch is confirmed to have its changes."""
         updates = await self._updates_by_reviewers(repository, proposal)
         proposal = replace(proposal, rewritten=await self._rewrites(repository, proposal))
-        changes = [*proposal.other_changes, *proposal.retargeted, *proposal.rewritten]
-        pushed = self._pushed(proposal.pushes, changes, proposal.until)
-        pushers = pushed.by and tuple(
-            sorted({push.account for push in proposal.pushes or () if push.account and push not in updates})
-        )
+        pushers, last_push = None, None
+        if proposal.pushes is None:
+            self._wait_for_log(proposal.until)
+        else:
+            pushers = tuple(sorted({push.account for push in proposal.pushes if push.account and push not in updates}))
+            # At these times, the diff has changed without a push to the pull request's branch.
+            changes = (*proposal.other_changes, *proposal.retargeted, *proposal.rewritten)
+            last_push = max((*(push.at for push in proposal.pushes), *changes))
         merges = tuple(filter(None, updates.values()))
         written = [commit for commit in proposal.commits.values() if commit.sha not in merges]
         reviews = proposal.reviews
-        if merged is not None and pushed.at is not None:
-            reviews = tuple([await self._carried(repository, proposal, each, merged, pushed.at) for each in reviews])
+        if merged is not None and last_push is not None:
+            reviews = tuple([await self._carried(repository, proposal, each, merged, last_push) for each in reviews])
         main_authors = {author.email for commit in written for author in commit.authors[:1]}
         return PullRequest(
             number=proposal.number,
@@ -330,7 +325,7 @@ class Server(ABC):
             authors=all_authors(written),
             co_authors=tuple(author for author in all_authors(written) if author.email not in main_authors),
             pushers=pushers,
-            last_push=pushed.at,
+            last_push=last_push,
             reviews=reviews,
             updates=merges,
             earlier_pushers=await self._earlier_pushers(repository, proposal),
@@ -434,14 +429,6 @@ class Server(ABC):
             sha: push.account for sha, push in first.items() if push.account and push.branch != proposal.head_branch
         }
 
-    def _pushed(self, pushes: Sequence[Push] | None, changes: Iterable[datetime], merged_at: datetime) -> Pushed:
-        """Return the pushers and the last push. ``changes`` are other times at which the diff changed."""
-        if pushes is None:
-            self._wait_for_log(merged_at)
-            return Pushed(None, None)
-        times = [*(push.at for push in pushes), *changes]
-        return Pushed(tuple(sorted({push.account for push in pushes if push.account})), max(times))
-
     def _wait_for_log(self, merged_at: datetime) -> None:
         """Raise UnreachableError if the merge is so recent that the server may not have logged all pushes."""
         if abs(self._clock.now() - merged_at) < LOG_DELAY:
@@ -494,19 +481,14 @@ def first_parent_path(commits: Mapping[str, Commit], head: str) -> list[Commit]:
     return path
 
 
-def fast_forward(commits: Mapping[str, Commit], head: str, merge_base: str) -> tuple[str, ...] | None:
+def fast_forwarded(commits: Mapping[str, Commit], head: str, merge_base: str) -> Merged | None:
     """The first parents that a fast-forward added. None if they bypass the base branch.
 
     That happens after the base was merged into the pull request. Its commits would then escape the check.
     """
     path = first_parent_path(commits, head)
-    return tuple(commit.sha for commit in path) if path and path[-1].parents[:1] == (merge_base,) else None
-
-
-def fast_forwarded(commits: Mapping[str, Commit], head: str, merge_base: str) -> Merged | None:
-    """Like ``fast_forward``, together with the commit before the added ones."""
-    added = fast_forward(commits, head, merge_base)
-    return Merged(added, merge_base) if added else None
+    begins_at_base = path and path[-1].parents[:1] == (merge_base,)
+    return Merged(tuple(commit.sha for commit in path), merge_base) if begins_at_base else None
 
 
 def all_authors(commits: Iterable[Commit]) -> tuple[Author, ...]:

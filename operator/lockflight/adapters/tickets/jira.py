@@ -20,6 +20,7 @@ from lockflight.adapters.tickets.jira_workflow import Workflow
 from lockflight.adapters.tickets.states import MAX_MOVES, is_failure, normalized
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changesystem import ChangeSystemSpec, JiraSettings
+from lockflight.api.schema import map_at
 from lockflight.api.tickets import TicketApproval, TicketStage
 from lockflight.ports.errors import BusyError, GoneError, NotSentError, PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Clock
@@ -161,7 +162,7 @@ class Jira:
         values = fields.values(draft)
 
         async def lacking() -> dict[str, object]:
-            present = _object_in(await self._issue(ticket.id, list(values)), "fields")
+            present = map_at(await self._issue(ticket.id, list(values)), "fields")
             return {field: value for field, value in values.items() if not present.get(field)}
 
         if missing := await lacking():
@@ -210,7 +211,7 @@ class Jira:
         return list(filter(None, (self._time(each.get("created")) for each in await self._files(ticket, name))))
 
     async def _files(self, ticket: Ticket, name: str) -> list[dict[str, Any]]:
-        present = _object_in(await self._issue(ticket.id, ["attachment"]), "fields").get("attachment") or []
+        present = map_at(await self._issue(ticket.id, ["attachment"]), "fields").get("attachment") or []
         return [each for each in self._http.objects(present, "attachments") if each.get("filename") == name]
 
     async def comment(self, ticket: Ticket, key: str, text: str) -> None:
@@ -236,8 +237,8 @@ class Jira:
         for _ in range(MAX_MOVES):
             issue = await self._issue(ticket.id, [*self._reading_fields(site), site.fields.id("type")])
             reading = self._reading(site, issue)
-            state = workflow.state(_object_in(issue["fields"], "status"))
-            change_type = _object_in(issue["fields"], site.fields.id("type")).get("value")
+            state = workflow.state(map_at(issue["fields"], "status"))
+            change_type = map_at(issue["fields"], site.fields.id("type")).get("value")
             standard = change_type == "Standard" and reading.approval in (None, TicketApproval.APPROVED)
             if states.has_taken(step, state, reading, standard=standard):
                 return True
@@ -347,22 +348,19 @@ class Jira:
     async def _with_ending(self, site: _Site, issue: _Json, reading: Reading) -> Reading:
         """Mark a closed request as canceled or rejected if it ended that way, which the older template hides."""
         fields, states = issue["fields"], site.workflow.states
-        if (
-            site.workflow.state(_object_in(fields, "status")) not in states.done
-            or reading.stage is not TicketStage.DONE
-        ):
+        if site.workflow.state(map_at(fields, "status")) not in states.done or reading.stage is not TicketStage.DONE:
             return reading
         version = reading.ticket.id, str(fields.get("updated"))
         if version not in self._endings:
             history = await self._values(f"{_DESK}/request/{reading.ticket.id}/status")
-            history.sort(key=lambda each: str(_object_in(each, "statusDate").get("epochMillis")), reverse=True)
+            history.sort(key=lambda each: str(map_at(each, "statusDate").get("epochMillis")), reverse=True)
             earlier = (site.workflow.state_named(str(each.get("status"))) for each in history)
             if len(self._endings) >= _MAX_ENDINGS:
                 self._endings.clear()
             self._endings[version] = next((each for each in earlier if each not in states.done), None)
         if self._endings[version] in states.rejected:
             return replace(reading, approval=TicketApproval.REJECTED)
-        resolution = normalized(str(_object_in(fields, "resolution").get("name")))
+        resolution = normalized(str(map_at(fields, "resolution").get("name")))
         is_canceled = self._endings[version] in states.canceled or resolution in _NOT_CARRIED_OUT
         return replace(reading, stage=TicketStage.CANCELED) if is_canceled else reading
 
@@ -401,13 +399,13 @@ class Jira:
         return [*_required_fields(site), *site.fields.flags(), "resolution", "updated"]
 
     def _reading(self, site: _Site, issue: _Json) -> Reading:
-        fields = _object_in(issue, "fields")
+        fields = map_at(issue, "fields")
         if "project" in fields and not _is_in(site, issue):
             raise _moved(site, issue)
         if missing := [site.fields.describe(name) for name in _required_fields(site) if name not in fields]:
             msg = f"{self._http.host} does not return the fields {', '.join(missing)}: add them to the issue type"
             raise FieldsError(msg)
-        status, states, latest = _object_in(fields, "status"), site.workflow.states, self._approvals(site, issue)
+        status, states, latest = map_at(fields, "status"), site.workflow.states, self._approvals(site, issue)
         state = site.workflow.state(status)
         return Reading(
             ticket=self._ticket(issue),
@@ -431,7 +429,7 @@ class Jira:
     def _votes(self, approval: _Json) -> list[Vote]:
         votes = []
         for entry in self._http.objects(approval.get("approvers") or [], "approvers"):
-            person, decision = _object_in(entry, "approver"), entry.get("approverDecision")
+            person, decision = map_at(entry, "approver"), entry.get("approverDecision")
             if decision in ("approved", "declined"):
                 vote = Vote(
                     id=f"{approval.get('id')}/{person.get('accountId')}",
@@ -439,7 +437,7 @@ class Jira:
                     account=str(person.get("accountId") or ""),
                     email=str(person.get("emailAddress") or ""),
                     group=str(approval.get("name") or ""),
-                    at=self._time(_object_in(approval, "completedDate").get("iso8601")),
+                    at=self._time(map_at(approval, "completedDate").get("iso8601")),
                     is_active=person.get("active") is not False,
                 )
                 votes.append(vote)
@@ -499,7 +497,7 @@ class Jira:
         issue_id, key = str(issue.get("id")), str(issue.get("key"))
         if not _ID.fullmatch(issue_id) or not _KEY.fullmatch(key):
             raise self._http.unexpected("the ID and key of the ticket")
-        summary = str(_object_in(issue, "fields").get("summary"))
+        summary = str(map_at(issue, "fields").get("summary"))
         return Ticket(issue_id, key, f"{self._spec.url.rstrip('/')}/browse/{key}", key_in(summary))
 
     def _time(self, value: object) -> datetime | None:
@@ -512,17 +510,12 @@ class Jira:
         raise FieldsError(msg)
 
 
-def _object_in(parent: _Json, name: str) -> _Json:
-    value = parent.get(name)
-    return value if isinstance(value, dict) else {}
-
-
 def _required_fields(site: _Site) -> list[str]:
     return ["status", "project", site.fields.id("start"), site.fields.id("end"), site.fields.approvals()]
 
 
 def _is_in(site: _Site, issue: _Json) -> bool:
-    return str(_object_in(_object_in(issue, "fields"), "project").get("id")) == site.project_id
+    return str(map_at(issue, "fields", "project").get("id")) == site.project_id
 
 
 def _moved(site: _Site, issue: _Json) -> MovedError:
@@ -530,7 +523,7 @@ def _moved(site: _Site, issue: _Json) -> MovedError:
 
 
 def _mentions(issue: _Json, key: str) -> bool:
-    return any(key in str(_object_in(issue, "fields").get(name)) for name in ("summary", "description"))
+    return any(key in str(map_at(issue, "fields").get(name)) for name in ("summary", "description"))
 
 
 def _summary(approvals: Sequence[_Json]) -> TicketApproval | None:
@@ -545,7 +538,7 @@ def _summary(approvals: Sequence[_Json]) -> TicketApproval | None:
 def _transition(transition: _Json, step: Step, outcome: ReviewOutcome | None) -> dict[str, object]:
     """The request for a transition, with a resolution if its screen demands one."""
     body: dict[str, object] = {"transition": {"id": transition.get("id")}}
-    resolution = _object_in(_object_in(transition, "fields"), "resolution")
+    resolution = map_at(transition, "fields", "resolution")
     if resolution.get("required"):
         allowed = [each.get("name") for each in resolution.get("allowedValues") or () if isinstance(each, dict)]
         fitting = ("Failed", "Won't Do") if is_failure(outcome) else ("Won't Do",) if step is Step.CANCEL else ("Done",)

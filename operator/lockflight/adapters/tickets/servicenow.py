@@ -9,15 +9,16 @@ from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from itertools import batched
 from typing import Any, Final
 
-from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.tickets.blackouts import BlackoutReader
 from lockflight.adapters.tickets.http import Http
 from lockflight.adapters.tickets.states import MAX_MOVES, States, is_failure, normalized
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changesystem import NO_FIELD, Blackouts, ChangeSystemSpec, ServiceNowSettings, TicketFields
 from lockflight.api.common import ChangeType, RiskLevel
+from lockflight.api.schema import at
 from lockflight.api.tickets import TicketApproval, TicketStage
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Clock
@@ -100,9 +101,9 @@ class ServiceNow:
 
     batch_size = 100
 
-    def __init__(self, spec: ChangeSystemSpec, http: Http, clock: Clock | None) -> None:
+    def __init__(self, spec: ChangeSystemSpec, http: Http, clock: Clock) -> None:
         self._http = http
-        self._clock = clock or SystemClock()
+        self._clock = clock
         self._boards = frozenset(each.role for each in spec.roles) or _BOARDS
         self._settings = spec.service_now or ServiceNowSettings()
         self._extra_fields = spec.extra_fields or {}
@@ -507,8 +508,7 @@ class ServiceNow:
         if values is None:
             parts = [await self._query(table, "ORDERBYsys_id", fields)]
         else:
-            wanted, size = [each for each in dict.fromkeys(values) if _QUERY_VALUE.fullmatch(each)], self.batch_size
-            batches = (wanted[first : first + size] for first in range(0, len(wanted), size))
+            batches = batched(filter(_QUERY_VALUE.fullmatch, dict.fromkeys(values)), self.batch_size, strict=False)
             parts = [await self._among(table, field, batch, fields) for batch in batches]
         return [record for part in parts for record in part.visible], all(part.complete for part in parts)
 
@@ -560,10 +560,10 @@ class ServiceNow:
         )
 
     def _list(self, content: Any) -> list[dict[str, Any]]:
-        return self._http.objects(content.get("result") if isinstance(content, dict) else None, "a list of records")
+        return self._http.objects(at(content, "result"), "a list of records")
 
     def _raw_result(self, content: Any) -> dict[str, Any]:
-        result = content.get("result") if isinstance(content, dict) else None
+        result = at(content, "result")
         if isinstance(result, list) and len(result) == 1:
             (result,) = result
         return self._http.objects([result], "a record")[0]

@@ -10,7 +10,7 @@ import os
 import re
 import shlex
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatch
@@ -233,16 +233,13 @@ def _describe_suspects(suspects: Mapping[Path, str], results: Sequence[Path]) ->
 
 def read_file(path: Path, formats: Collection[Format]) -> Report:
     """Read a report in one pass, so that its digest is of what was judged. Raises OSError and ReportError."""
-    check_size(path.stat().st_size)
+    if (size := path.stat().st_size) > MAX_BYTES:
+        msg = f"it has {size} bytes; at most {MAX_BYTES} are read: split it into several reports"
+        raise ReportError(msg)
     digest = hashlib.sha256()
 
-    def chunks() -> Iterator[bytes]:
-        for chunk in bounded.chunks(path, MAX_BYTES):
-            digest.update(chunk)
-            yield chunk
-
     try:
-        text = decode(chunks())
+        text = read_text(path, digest.update)
         head = next(text, "")
         report = _read(path, _kind_to_read(path, head, formats), chain([head], text), formats)
     except bounded.TooLargeError as error:
@@ -251,11 +248,15 @@ def read_file(path: Path, formats: Collection[Format]) -> Report:
     return replace(report, digest=f"sha256:{digest.hexdigest()}")
 
 
-def check_size(size: int) -> None:
-    """Raises ReportError if a report of this size is too large."""
-    if size > MAX_BYTES:
-        msg = f"it has {size} bytes; at most {MAX_BYTES} are read: split it into several reports"
-        raise ReportError(msg)
+def read_text(path: Path, on_bytes: Callable[[bytes], None]) -> Iterator[str]:
+    """The text of a report, piece by piece. ``on_bytes`` gets what is read, for a digest. Raises OSError."""
+
+    def chunks() -> Iterator[bytes]:
+        for chunk in bounded.chunks(path, MAX_BYTES):
+            on_bytes(chunk)
+            yield chunk
+
+    return decode(chunks())
 
 
 def count_tests(chunks: Iterable[str]) -> tuple[Totals, bool]:

@@ -11,11 +11,10 @@ from typing import Any, Final
 
 from lockflight.api.scans import FINDING_ID, MAX_LISTED_FINDINGS, Scan, Severity
 from lockflight.api.schema import at
-from lockflight.memory import files
 from lockflight.policy.supply_chain.scans.findings import Tally
-from lockflight.readers.reports.files import MAX_BYTES
+from lockflight.readers.reports.files import read_text
 from lockflight.readers.reports.json_stream import JsonStream, Shape
-from lockflight.readers.reports.text import ReportError, decode, quote
+from lockflight.readers.reports.text import ReportError, quote
 
 MAX_FINDINGS: Final = 100_000
 """Maximum number of distinct vulnerabilities in a report."""
@@ -73,13 +72,8 @@ def read_scan(path: Path, *, may_be_empty: bool = False) -> tuple[Scan, ...]:
     """The scan in a report, once for each digest of its image. Raises ReportError, which names the file."""
     digest = hashlib.sha256()
 
-    def chunks() -> Iterator[bytes]:
-        for chunk in files.chunks(path, MAX_BYTES):
-            digest.update(chunk)
-            yield chunk
-
     try:
-        scans = _scans(_read(decode(chunks())), may_be_empty=may_be_empty)
+        scans = _scans(_read(read_text(path, digest.update)), may_be_empty=may_be_empty)
     except (OSError, ReportError) as error:
         msg = f"{quote(path, 300)}: {getattr(error, 'strerror', None) or error}"
         raise ReportError(msg) from error
