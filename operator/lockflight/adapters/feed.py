@@ -79,24 +79,18 @@ async def follow(
             if version:
                 async with limits.watches or nullcontext():
                     version = await _watch(client, kind, namespace, receiver, version, limits.watch_seconds)
-            failures = 0
+                failures = 0
+            else:
+                version = await list_into(client, kind, namespace, receiver, limits)
         except RefusedError:
             raise
         except PortError as error:
-            log.warning("watch interrupted", kind=kind.name, namespace=namespace, problem=str(error))
+            event = "watch interrupted" if version else "list failed"
+            log.warning(event, kind=kind.name, namespace=namespace, problem=str(error))
             await asyncio.sleep(_PAUSES[min(failures, len(_PAUSES) - 1)])
             failures += 1
             # The server may have forgotten this version.
             version = version if failures == 1 else ""
-        if not version:
-            try:
-                version = await list_into(client, kind, namespace, receiver, limits)
-            except RefusedError:
-                raise
-            except PortError as error:
-                log.warning("list failed", kind=kind.name, namespace=namespace, problem=str(error))
-                await asyncio.sleep(_PAUSES[min(failures, len(_PAUSES) - 1)])
-                failures += 1
 
 
 async def _watch(
