@@ -131,7 +131,7 @@ def _typed(setting: re.Match[str], path: ValuePath, before: Sequence[Any]) -> An
     Where the chart is known to take digits as text, as for a tag, they stay text.
     """
     text = _unescaped(setting["text"])
-    value, texts = _as_helm_reads(text), [each for each in before if isinstance(each, str)]
+    value, texts = as_helm_reads(text), [each for each in before if isinstance(each, str)]
     if not isinstance(value, int):
         return value
     is_large = abs(value) >= PRINTED_WITH_EXPONENT
@@ -168,7 +168,8 @@ def _unescaped(text: str) -> str:
     raise click.UsageError(msg)
 
 
-def _as_helm_reads(text: str) -> str | int | None:
+def as_helm_reads(text: str) -> str | int | None:
+    """The value that ``helm --set`` makes of a text."""
     if text.casefold() in _WORDS:
         return _WORDS[text.casefold()]
     found = _WHOLE_NUMBER.fullmatch(text)

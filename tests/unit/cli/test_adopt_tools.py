@@ -174,6 +174,7 @@ def test_an_object_that_delivers_other_objects_of_a_tool_is_refused() -> None:
     ("parameter", "expected"),
     [
         (Parameter("a.b", "007"), {"b": "007"}),
+        (Parameter("a", "{-007,+0,1000000000000000000}"), [-7, 0, 10**18]),
         (Parameter(r"a.x\.io/y", "TRUE"), {"x.io/y": True}),
         (Parameter("a[1].n", "2", is_text=True), [None, {"n": "2"}]),
         (Parameter("a", "{1,b}"), [1, "b"]),

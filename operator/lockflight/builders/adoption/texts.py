@@ -6,11 +6,10 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from lockflight.builders.adoption.origin import Parameter
+from lockflight.builders.release_settings import as_helm_reads
 from lockflight.operations.common.errors import CliError
 
 _SEGMENT: Final = re.compile(r"\[(?P<index>[0-9]{1,4})\]|(?:^|\.)(?P<key>(?:\\.|[^.\[\\])+)")
-_INTEGER: Final = re.compile(r"0|[-+]?[1-9][0-9]{0,17}")
-_WORDS: Final = {"true": True, "false": False, "null": None}
 _VARIABLE: Final = re.compile(r"\$\$|\$\{(?P<name>\w+)(?:(?::=|:-|=)(?P<default>[^{}$]*))?\}|\$\{[^}]*\}")
 
 
@@ -44,9 +43,7 @@ def _put(parent: Any, path: list[Any], value: Any) -> Any:
 
 def _typed(text: str, parameter: Parameter) -> Any:
     text = _unescaped(text)
-    if parameter.is_text:
-        return text
-    return int(text) if _INTEGER.fullmatch(text) else _WORDS.get(text.lower(), text)
+    return text if parameter.is_text else as_helm_reads(text)
 
 
 def _unescaped(text: str) -> str:
