@@ -47,7 +47,7 @@ class _Routed[A]:
     def __call__[**P, T](
         self, method_of: Callable[[A], Callable[Concatenate[str, P], Awaitable[T]]]
     ) -> Callable[Concatenate[_Router[A], str, P], Coroutine[Any, Any, T]]:
-        async def call(router: _Router[A], namespace: str, *arguments: P.args, **options: P.kwargs) -> T:
+        async def call(router: _Router[A], namespace: str, /, *arguments: P.args, **options: P.kwargs) -> T:
             adapter, name = router.at(namespace)
             return await method_of(adapter)(name, *arguments, **options)
 

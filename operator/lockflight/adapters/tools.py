@@ -45,7 +45,7 @@ _VERSION_KNOWN_FOR: Final = timedelta(hours=1)
 class AnyTools:
     """Reads and patches a tool's objects in the tool's cluster, as the virtual user ``Site.pin_user``."""
 
-    def __init__(self, hub: HelmCli, connections: Connections, registries: RegistryClient, clock: Clock) -> None:
+    def __init__(self, hub: HelmCli, connections: Connections | None, registries: RegistryClient, clock: Clock) -> None:
         self._hub = hub
         self._others = connections
         self._registries = registries
@@ -152,7 +152,7 @@ class AnyTools:
     def _helm(self, address: str) -> HelmCli:
         """Helm for the cluster of a namespace, which has its client and its Lease. Raises UnreachableError."""
         cluster = cluster_of(address)
-        return self._others.reachable(cluster).helm if cluster else self._hub
+        return self._others.reachable(cluster).helm if cluster and self._others is not None else self._hub
 
     def _tool_client(self, site: Site) -> KubeClient:
         """For the cluster in which the tool runs. Raises UnreachableError."""
