@@ -250,7 +250,7 @@ async def test_a_schema_that_refers_to_a_url_is_refused(
 async def test_without_the_address_check_only_helms_version_decides_whether_the_url_is_fetched(
     renderer: Renderer, listener: Listener, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(charts, "check_schemas", lambda *_: None)
+    monkeypatch.setattr(charts, "schema_errors", lambda *_: [])
     with pytest.raises(RenderError) as refusal:
         await renderer.render({"a": "x"}, templates__x_yaml=NOTHING, values_schema_json=referring(listener))
     # Helm 4.3.3 refuses by itself. Older programs, which an installation may still use, fetch it.
