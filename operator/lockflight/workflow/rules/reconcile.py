@@ -321,7 +321,9 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
         calendar, [describe_frozen_train(row, calendar) for row in frozen], calendar.status.conditions, now
     )
     conditions = merge(calendar.status.conditions, [ready_condition, *approved, *trains_frozen])
-    status = calendar_status.with_fields(**({"observed_generation": generation, "conditions": conditions} | approvals))
+    # The status was built anew. This field gives each decision its number in the audit trail.
+    status = calendar_status.with_fields(removed_approvals=calendar.status.removed_approvals)
+    status = status.with_fields(observed_generation=generation, conditions=conditions, **approvals)
     await write_status(deps, calendar, status)
     _warn_of_frozen_trains(deps, calendar, trains_frozen)
     return next_check

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.common import find
+from lockflight.api.governance import RemovedApprovals, approval_numbers
 from lockflight.api.promotion import GateStatus, Phase
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import freeze_key
@@ -13,7 +14,7 @@ from lockflight.ports.errors import ConflictError
 from lockflight.workflow.rules import reconcile as rules
 from lockflight.workflow.rules.unknown_names import warn_of_unknown_names
 from lockflight.workflow.runtime.keys import Key
-from tests.unit.policy.builders import NOW, ROOT, STACK, calendar, environment, freeze, hours, promotion
+from tests.unit.policy.builders import NOW, ROOT, STACK, approval, calendar, environment, freeze, hours, promotion
 from tests.unit.policy.tables.cases import ago, with_spec, with_status
 from tests.unit.workflow.changes.objects import (
     FOLLOWS,
@@ -310,6 +311,15 @@ async def test_a_calendar_warns_once_of_each_frozen_train_and_says_when_that_is_
     put(deps, utc(1, **LIFT))
     status, _ = await reconciled(deps, stored(deps, calendar()))
     assert (said(status, reasons.TRAINS_FROZEN), len(deps.events.events)) == (("False", reasons.RESOLVED), 2)
+
+
+@pytest.mark.parametrize("obj", [calendar(), freeze()], ids=["calendar", "freeze"])
+async def test_a_decision_keeps_its_number_in_the_audit_trail_after_earlier_ones_have_made_room(obj):
+    shortened = with_status(
+        obj, approvals=(approval("alice@example"),), removed_approvals=RemovedApprovals(count=5, until=NOW)
+    )
+    status, _ = await reconciled(holding(), shortened)
+    assert approval_numbers(status) == (5,)
 
 
 def meeting(weekday, at):
