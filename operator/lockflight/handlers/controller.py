@@ -269,7 +269,7 @@ def unfinished(deps: Deps) -> Iterator[AnyObject]:
     """The objects whose status can still change."""
     for kind in KINDS:
         for obj in deps.store.list(kind.model):
-            if not _finished(obj) or _is_marked(obj):
+            if not _finished(obj) or _is_marked(obj) or _was_written_since(obj):
                 yield obj
 
 
@@ -284,6 +284,15 @@ def _belongs_to_incident(deps: Deps, obj: ChangeRequest | Promotion) -> bool:
 def _is_marked(obj: AnyObject) -> bool:
     """Whether its status has a mark that only another reconciliation removes."""
     return not isinstance(obj, AuditRecord) and (unreadable.is_marked(obj) or internal_error_of(obj) is not None)
+
+
+def _was_written_since(obj: AnyObject) -> bool:
+    """Whether people have edited or decided on an object that has ended. No event reports that after a restart."""
+    if isinstance(obj, ChangeRequest):
+        return not change_reconcile.change_is_finished(obj)
+    if isinstance(obj, FreezeWindow) and len(obj.status.approvals) > len(obj.status.observed):
+        return True
+    return not isinstance(obj, AuditRecord) and 0 < obj.status.observed_generation < obj.metadata.generation
 
 
 def _finished(obj: AnyObject) -> bool:

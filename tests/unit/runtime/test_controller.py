@@ -7,7 +7,10 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.changerequest import ChangePhase
+from lockflight.api.freezewindow import FreezePhase
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.promotion import Phase
 from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.watch import Intake
 from lockflight.policy.approvals.persons import BUILT_IN
@@ -16,6 +19,8 @@ from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.store import LiveStore
 from tests.fakes import FakeClock, FakeCluster
+from tests.unit.policy import builders
+from tests.unit.policy.tables.cases import with_status
 from tests.unit.runtime.objects import freeze, namespace, promotion
 from tests.unit.runtime.test_queue import settle
 from tests.unit.workflow.deps import make_deps
@@ -123,6 +128,32 @@ async def test_unfinished_objects_are_queued_at_startup(scene: Scene) -> None:
     scene.waker.everything()
     await scene.work()
     assert {key.name for key in scene.worked} == {"open", "new"}
+
+
+ENDED_FREEZE = with_status(builders.freeze(), phase=FreezePhase.ENDED, observed_generation=1)
+EXPIRED = with_status(builders.change(phase=ChangePhase.EXPIRED), observed_generation=1)
+SUCCEEDED = with_status(builders.promotion(), phase=Phase.SUCCEEDED, observed_generation=1)
+
+
+def edited(obj: Any) -> Any:
+    return obj.with_fields(metadata=obj.metadata.with_fields(generation=2))
+
+
+@pytest.mark.parametrize(
+    ("obj", "is_queued"),
+    [
+        *((each, False) for each in (ENDED_FREEZE, EXPIRED, SUCCEEDED)),
+        *((edited(each), True) for each in (ENDED_FREEZE, EXPIRED, SUCCEEDED)),
+        (with_status(ENDED_FREEZE, approvals=(builders.approval("alice@example"),)), True),
+        (edited(with_status(EXPIRED, phase=ChangePhase.CLOSED)), False),
+    ],
+)
+def test_what_has_ended_is_queued_at_startup_if_it_was_written_while_no_operator_ran(
+    scene: Scene, obj: Any, is_queued: bool
+) -> None:
+    scene.store.put(obj)
+    scene.waker.everything()
+    assert scene.queue.depth == is_queued
 
 
 @pytest.mark.parametrize("news", [{"abort": True}, {"deleted": True}])
