@@ -5,9 +5,8 @@ Kubernetes' controllers, the connector, and those of Argo CD and Flux.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
-from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
+from lockflight.admission.manifest import OPERATOR, Check, Match, Policy, literal, validating
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.deployer import tool_account
 from lockflight.api.tickets import CONNECTOR_ACCOUNT
@@ -58,28 +57,23 @@ _VARIABLES = {
 }
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield (
+def policies() -> Iterator[Policy]:
+    """The policy for user names."""
+    yield validating(
         "identity",
-        validating(
-            "identity",
-            "Names of users and groups must be printable, and nobody can impersonate the operator or the connector.",
-            Match(["*/*"], ["CREATE", "UPDATE", "DELETE"]),
-            _VARIABLES,
-            [
-                Check(
-                    "!variables.unwritable",
-                    "'the name of your user or of one of your groups contains an invisible character, so your "
-                    "requests could not be attributed to you: ask the administrators of your identity provider to "
-                    "change it'",
-                    "Forbidden",
-                ),
-                Check(
-                    "!variables.actsFor",
-                    f"'you are impersonating ' + {USER} + ', which is not allowed: use your own account'",
-                    "Forbidden",
-                ),
-            ],
-        ),
+        "Names of users and groups must be printable, and nobody can impersonate the operator or the connector.",
+        Match(["*/*"], ["CREATE", "UPDATE", "DELETE"]),
+        _VARIABLES,
+        [
+            Check(
+                "!variables.unwritable",
+                "'the name of your user or of one of your groups contains an invisible character, so your "
+                "requests could not be attributed to you: ask the administrators of your identity provider to "
+                "change it'",
+            ),
+            Check(
+                "!variables.actsFor",
+                f"'you are impersonating ' + {USER} + ', which is not allowed: use your own account'",
+            ),
+        ],
     )

@@ -5,47 +5,37 @@ such as a legal hold, is an annotation on the operator's namespace, which needs 
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from lockflight.admission.accounts import USER
-from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
+from lockflight.admission.manifest import OPERATOR, Check, Match, Policy, literal, literals, validating
 from lockflight.api.common import CANARY, GROUP
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX
 from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, BACKUP_PREFIX, RESTORE_ANSWER
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects. Controllers have no exception, so a namespace with records cannot be deleted."""
-    yield (
+def _records() -> Policy:
+    """Controllers have no exception, so a namespace with records cannot be deleted."""
+    return validating(
         "audit",
-        validating(
-            "audit",
-            "Only the operator creates audit records, and deletes them after archiving. Nobody edits them.",
-            Match(["auditrecords", "auditrecords/*"], ["CREATE", "UPDATE", "DELETE"]),
-            {"operator": f"{USER} == {literal(OPERATOR)}"},
-            [
-                Check(
-                    "request.operation != 'CREATE' || variables.operator",
-                    "'only the operator creates audit records'",
-                    "Forbidden",
-                ),
-                Check("request.operation != 'UPDATE'", "'audit records cannot be edited'", "Forbidden"),
-                Check(
-                    "request.operation != 'DELETE' || variables.operator",
-                    "'audit records cannot be deleted: the operator deletes them when they are archived and their "
-                    "retention period is over'",
-                    "Forbidden",
-                ),
-                # Applies to the operator as well.
-                Check(
-                    f"request.operation != 'DELETE' || ![{literal(LEGAL_HOLD_PREFIX)} + oldObject.spec.stack, "
-                    f"{literal(LEGAL_HOLD_PREFIX + HOLD_ALL)}].exists(k, k in "
-                    "namespaceObject.metadata.?annotations.orValue({}))",
-                    "'these audit records are under legal hold: nobody can delete them, not even the operator'",
-                    "Forbidden",
-                ),
-            ],
-        ),
+        "Only the operator creates audit records, and deletes them after archiving. Nobody edits them.",
+        Match(["auditrecords", "auditrecords/*"], ["CREATE", "UPDATE", "DELETE"]),
+        {"operator": f"{USER} == {literal(OPERATOR)}"},
+        [
+            Check("request.operation != 'CREATE' || variables.operator", "'only the operator creates audit records'"),
+            Check("request.operation != 'UPDATE'", "'audit records cannot be edited'"),
+            Check(
+                "request.operation != 'DELETE' || variables.operator",
+                "'audit records cannot be deleted: the operator deletes them when they are archived and their "
+                "retention period is over'",
+            ),
+            # Applies to the operator as well.
+            Check(
+                f"request.operation != 'DELETE' || ![{literal(LEGAL_HOLD_PREFIX)} + oldObject.spec.stack, "
+                f"{literal(LEGAL_HOLD_PREFIX + HOLD_ALL)}].exists(k, k in "
+                "namespaceObject.metadata.?annotations.orValue({}))",
+                "'these audit records are under legal hold: nobody can delete them, not even the operator'",
+            ),
+        ],
     )
 
 
@@ -60,10 +50,10 @@ def _asks(verb: str, resource: str = "auditrecords") -> str:
     )
 
 
-_OURS = f"[{', '.join(map(literal, (LEGAL_HOLD_PREFIX, RESTORE_PREFIX, BACKUP_PREFIX)))}].exists(p, k.startsWith(p))"
+_OURS = f"{literals((LEGAL_HOLD_PREFIX, RESTORE_PREFIX, BACKUP_PREFIX))}.exists(p, k.startsWith(p))"
 
 _VARIABLES = {
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "name": "object.metadata.name",
     "annotations": "object.metadata.?annotations.orValue({})",
     "before": "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})",
@@ -89,43 +79,40 @@ _WILDCARD = (
 )
 
 
-def order_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects. The operator carries out orders but cannot give them (policy break-glass)."""
-    yield (
+def _orders() -> Policy:
+    """The operator carries out orders but cannot give them (policy break-glass)."""
+    return validating(
         "audit-orders",
-        validating(
-            "audit-orders",
-            "Who can put audit records under legal hold, make a backup, and restore from the archive.",
-            Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group=""),
-            _VARIABLES,
-            [
-                Check(
-                    f"variables.user == {literal(OPERATOR)} || [{literal(BACKUP_ANSWER)}, {literal(RESTORE_ANSWER)}]"
-                    ".all(k, variables.annotations[?k] == variables.before[?k])",
-                    "'only the operator answers orders for backups and restores: leave its annotations as they are'",
-                    "Forbidden",
-                ),
-                Check(
-                    "size(variables.touched) <= 1",
-                    "'only one order per request is allowed: a legal hold or a restore, for one stack'",
-                ),
-                Check(
-                    f"size(variables.touched) != 1 || {_asks('variables.verb')}",
-                    f"'you cannot give this order for the audit trail: {_ASK}'",
-                    "Forbidden",
-                ),
-                Check(f"size(variables.touched) != 1 || !{_asks(literal(CANARY))}", _WILDCARD, "Forbidden"),
-                Check(
-                    f"size(variables.touched) != 1 || !{_asks('variables.verb', CANARY)}",
-                    _WILDCARD,
-                    "Forbidden",
-                ),
-                Check(
-                    "size(variables.set) != 1 || variables.text.startsWith(variables.user + ': ') && "
-                    "size(variables.text.trim()) > size(variables.user) + 2 && size(variables.text) <= 1024",
-                    "'an order must start with your user name and contain a reason: \\'' + variables.user + ': …\\''",
-                    "Forbidden",
-                ),
-            ],
-        ),
+        "Who can put audit records under legal hold, make a backup, and restore from the archive.",
+        Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group=""),
+        _VARIABLES,
+        [
+            Check(
+                f"variables.user == {literal(OPERATOR)} || [{literal(BACKUP_ANSWER)}, {literal(RESTORE_ANSWER)}]"
+                ".all(k, variables.annotations[?k] == variables.before[?k])",
+                "'only the operator answers orders for backups and restores: leave its annotations as they are'",
+            ),
+            Check(
+                "size(variables.touched) <= 1",
+                "'only one order per request is allowed: a legal hold or a restore, for one stack'",
+                "Invalid",
+            ),
+            Check(
+                f"size(variables.touched) != 1 || {_asks('variables.verb')}",
+                f"'you cannot give this order for the audit trail: {_ASK}'",
+            ),
+            Check(f"size(variables.touched) != 1 || !{_asks(literal(CANARY))}", _WILDCARD),
+            Check(f"size(variables.touched) != 1 || !{_asks('variables.verb', CANARY)}", _WILDCARD),
+            Check(
+                "size(variables.set) != 1 || variables.text.startsWith(variables.user + ': ') && "
+                "size(variables.text.trim()) > size(variables.user) + 2 && size(variables.text) <= 1024",
+                "'an order must start with your user name and contain a reason: \\'' + variables.user + ': …\\''",
+            ),
+        ],
     )
+
+
+def policies() -> Iterator[Policy]:
+    """The policies for records and for orders."""
+    yield _records()
+    yield _orders()

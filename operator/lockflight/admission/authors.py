@@ -6,16 +6,21 @@ then refuses any object whose stamps are missing or wrong.
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
+from lockflight.admission.accounts import USER
 from lockflight.admission.manifest import (
     ADD_ANNOTATIONS,
     ANNOTATIONS,
     OPERATOR,
     Check,
     Match,
+    Policy,
     literal,
+    literals,
     mutating,
+    remove_annotation,
+    set_annotation,
     validating,
 )
 from lockflight.api.common import (
@@ -57,12 +62,12 @@ _INSTEAD: Final = (
 _MATCH = Match(STAMPED, ["CREATE", "UPDATE"])
 
 _VARIABLES = {
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "operator": f"variables.user == {literal(OPERATOR)}",
     "creating": "request.operation == 'CREATE'",
     "annotations": ANNOTATIONS,
     "creator": f"variables.annotations[?{literal(CREATOR_ANNOTATION)}].orValue('')",
-    "nameless": f"request.resource.resource in [{', '.join(map(literal, _NAMELESS))}] && variables.creator == ''",
+    "nameless": f"request.resource.resource in {literals(_NAMELESS)} && variables.creator == ''",
     "editors": f"variables.annotations[?{literal(EDITORS_ANNOTATION)}].orValue('')",
     "known": "variables.creating ? {} : oldObject.metadata.?annotations.orValue({})",
     "firstCreator": (
@@ -82,7 +87,7 @@ _VARIABLES = {
 _THIS_EDIT = {
     # The API server counts up the generation after it has stamped.
     "thisEdit": (
-        f"variables.edited && request.resource.resource in [{', '.join(map(literal, RULES))}] ? "
+        f"variables.edited && request.resource.resource in {literals(RULES)} ? "
         "oldObject.metadata.uid + '/' + string(oldObject.metadata.generation + 1) + ' ' + variables.user : "
         "variables.lastEdit"
     ),
@@ -90,11 +95,8 @@ _THIS_EDIT = {
 
 
 def _set(annotation: str, value: str, now: str) -> str:
-    path = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(annotation)})"
-    return (
-        f"({value} == {now} ? [] : {value} == '' ? [JSONPatch{{op: 'remove', path: {path}}}] : "
-        f"[JSONPatch{{op: 'add', path: {path}, value: {value}}}])"
-    )
+    remove, add = remove_annotation(annotation), set_annotation(annotation, value)
+    return f"({value} == {now} ? [] : {value} == '' ? {remove} : {add})"
 
 
 _PATCH = (
@@ -117,14 +119,12 @@ _CHECKS = (
         "variables.creating && (variables.operator || variables.nameless) && variables.creator == ''",
         f"'annotation {CREATOR_ANNOTATION} contains the creator of this object and cannot be changed: it must be "
         "\\'' + variables.firstCreator + '\\'' + " + f"(variables.creator == '' ? {_INSTEAD} : '')",
-        "Forbidden",
     ),
     Check(
         "variables.editors == variables.allEditors || variables.nameless && variables.editors == ''",
         f"'annotation {EDITORS_ANNOTATION} contains everyone who edited this object, one per line: it must be \\'' + "
         "variables.allEditors.split('\\n').join(', ') + '\\'' + "
         f"(variables.editors in ['', variables.formerEditors] ? {_INSTEAD} : '')",
-        "Forbidden",
     ),
     # Nobody knows the UID before the object exists, and a copy gets another one.
     Check(
@@ -134,34 +134,34 @@ _CHECKS = (
         "!(variables.edited && variables.lastEdit.startsWith(variables.version))",
         f"'annotation {LAST_EDIT_ANNOTATION} can only name you and the version that you write: if somebody else has "
         "just edited this object, look at it and try again'",
-        "Forbidden",
     ),
-    Check("!variables.operator || !variables.edited", "'the operator cannot change a spec'", "Forbidden"),
+    Check("!variables.operator || !variables.edited", "'the operator cannot change a spec'"),
     Check(
         "variables.creating || object.?spec.?requestedBy == oldObject.?spec.?requestedBy",
         "'requestedBy cannot be changed, because the requester cannot approve: cancel this change and create "
         "another one'",
+        "Invalid",
     ),
     Check(
         "object.?restored == (variables.creating ? optional.none() : oldObject.?restored)",
         "'only the operator can write the field restored, during lockflight restore: leave it as it is, and remove it "
         "from a copy'",
-        "Forbidden",
     ),
     # The garbage collector may delete objects in use, so nobody may trigger it by setting an owner.
     Check(
         "object.metadata.?ownerReferences.orValue([]) == "
         "(variables.creating ? [] : oldObject.metadata.?ownerReferences.orValue([]))",
         "'Lockflight objects cannot have owners: remove metadata.ownerReferences'",
+        "Invalid",
     ),
 )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects: the stamp, and the policy that verifies it."""
+def policies() -> Iterator[Policy]:
+    """The stamp, and the policy that verifies it."""
     description = "Records who created an object and who edited its spec."
-    yield "stamp-four-eyes", mutating("stamp-four-eyes", description, _MATCH, _VARIABLES | _THIS_EDIT, _PATCH)
-    yield "four-eyes", validating("four-eyes", description, _MATCH, _VARIABLES | _LAST_EDIT, _CHECKS)
+    yield mutating("stamp-four-eyes", description, _MATCH, _VARIABLES | _THIS_EDIT, _PATCH)
+    yield validating("four-eyes", description, _MATCH, _VARIABLES | _LAST_EDIT, _CHECKS)
 
 
 # The groups of an object's creator: stamped, restored and verified, so that the creator's permissions can be checked
@@ -182,20 +182,16 @@ VARIABLES: Final = {
     ),
 }
 
-_PATH: Final = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(CREATOR_GROUPS_ANNOTATION)})"
-
 STAMP: Final = (
     "variables.nowGroups == variables.firstGroups ? [] : variables.firstGroups == '' ? "
-    f"[JSONPatch{{op: 'remove', path: {_PATH}}}] : "
-    f"{ADD_ANNOTATIONS} + "
-    f"[JSONPatch{{op: 'add', path: {_PATH}, value: variables.firstGroups}}]"
+    f"{remove_annotation(CREATOR_GROUPS_ANNOTATION)} : "
+    f"{ADD_ANNOTATIONS} + {set_annotation(CREATOR_GROUPS_ANNOTATION, 'variables.firstGroups')}"
 )
 
 CHECK: Final = Check(
     "variables.nowGroups == variables.firstGroups",
     f"'annotation {CREATOR_GROUPS_ANNOTATION} must contain the groups you authenticated with, one per line, and "
     f"cannot be changed' + (variables.nowGroups == '' ? {_INSTEAD} : '')",
-    "Forbidden",
 )
 
 
@@ -205,7 +201,6 @@ def _agrees_with_token(field: str, extra: str, meaning: str, fix: str) -> Check:
     return Check(
         f"!variables.creating || size({claimed}) == 0 || object.?spec.?source.?{field}.orValue('') == {claimed}[0]",
         f"'source.{field} must be ' + {claimed}[0] + ', {meaning}: {fix}'",
-        "Forbidden",
     )
 
 
@@ -225,17 +220,17 @@ _CI_CHECKS: Final = (
 )
 
 
-def creator_group_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects for releases and notifiers, whose effect depends on what their creator may still do."""
+def creator_group_policies() -> Iterator[Policy]:
+    """The policies for releases and notifiers, whose effect depends on what their creator may still do."""
     description = (
         "Records the groups of a release's creator. Its evidence is valid only while the creator may attest it."
     )
     match = Match(["releases"], ["CREATE", "UPDATE"])
-    yield "stamp-releases", mutating("stamp-releases", description, match, VARIABLES, STAMP)
-    yield "releases", validating("releases", description, match, VARIABLES, [CHECK, *_CI_CHECKS])
+    yield mutating("stamp-releases", description, match, VARIABLES, STAMP)
+    yield validating("releases", description, match, VARIABLES, [CHECK, *_CI_CHECKS])
     description = "Records the groups of a notifier's creator. People get messages only while they may read the stack."
     match = Match(["notifiers"], ["CREATE", "UPDATE"])
     # Like the creator, the groups can be left out where no policy stamps.
     check = replace(CHECK, expression=f"{CHECK.expression} || variables.creating && variables.nowGroups == ''")
-    yield "stamp-notifiers", mutating("stamp-notifiers", description, match, VARIABLES, STAMP)
-    yield "notifiers", validating("notifiers", description, match, VARIABLES, [check])
+    yield mutating("stamp-notifiers", description, match, VARIABLES, STAMP)
+    yield validating("notifiers", description, match, VARIABLES, [check])

@@ -5,9 +5,9 @@ the guard in an annotation until the operator has recorded it.
 """
 
 from collections.abc import Iterator
-from typing import Any
+from dataclasses import replace
 
-from lockflight.admission.accounts import IS_TOOL
+from lockflight.admission.accounts import IS_TOOL, USER
 from lockflight.admission.guard import EVERYTHING, INSTANT, VARIABLES, annotation_lines, denied, equal_except
 from lockflight.admission.manifest import (
     ADD_ANNOTATIONS,
@@ -15,9 +15,13 @@ from lockflight.admission.manifest import (
     OPERATOR,
     Check,
     Match,
+    Policy,
     has_permission,
     literal,
+    literals,
     mutating,
+    remove_annotation,
+    set_annotation,
     validating,
 )
 from lockflight.admission.writers import GROUP_TOKEN, LONGEST_TOKEN, Guard
@@ -62,11 +66,11 @@ def _session_of(namespace: str) -> str:
 
 
 _VARIABLES = {
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "name": "object.metadata.name",
     "annotations": "object.metadata.?annotations.orValue({})",
     "before": "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})",
-    "sessionAnnotations": f"[{', '.join(map(literal, BREAK_GLASS_ANNOTATIONS))}]",
+    "sessionAnnotations": literals(BREAK_GLASS_ANNOTATIONS),
     "was": _session_of("oldObject"),
     "becomes": _session_of("object"),
     "change": f"variables.annotations[?{literal(BREAK_GLASS_CHANGE_ANNOTATION)}].orValue('')",
@@ -97,23 +101,23 @@ _CHECKS = (
         )
         + " && object.?spec == oldObject.?spec && object.?status == oldObject.?status",
         "'the operator can only end break-glass access: all other changes to a namespace are refused'",
-        "Forbidden",
     ),
     Check(
         f"!variables.changed || variables.user == {literal(OPERATOR)} && size(variables.becomes) == 0 || "
         + has_permission("break-glass", "targetnamespaces", "variables.name"),
         "'you cannot open or end break-glass access for namespace ' + variables.name + ': ask for the permission "
         "break-glass on targetnamespaces/' + variables.name",
-        "Forbidden",
     ),
     Check(
         "!variables.changed || size(variables.becomes) == 0 || variables.opens && size(variables.was) == 0",
         "'break-glass access for namespace ' + variables.name + ' is already open, and its user, reason and end "
         "cannot be changed: end it first with lockflight guard close ' + variables.name",
+        "Invalid",
     ),
     Check(
         "!variables.opens || variables.reason.trim() != '' && size(variables.reason) <= 1024",
         f"'break-glass access needs a reason: set annotation {BREAK_GLASS_REASON_ANNOTATION}, at most 1024 characters'",
+        "Invalid",
     ),
     Check(
         f"!variables.opens || variables.until.matches({literal(INSTANT)}) && size(variables.written) == 1 && "
@@ -121,33 +125,28 @@ _CHECKS = (
         f"timestamp(variables.until) <= timestamp(variables.written[0].time) + duration('{LONGEST_TOKEN}')",
         f"'annotation {BREAK_GLASS_UNTIL_ANNOTATION} must be a time such as 2026-12-24T18:00:00Z, at most "
         f"{LONGEST_TOKEN} from now according to the server, not ' + variables.until",
+        "Invalid",
     ),
     Check(
         f"!variables.opens || variables.annotations[?{literal(BREAK_GLASS_ANNOTATION)}].orValue('') == variables.user",
         f"'annotation {BREAK_GLASS_ANNOTATION} must be the user who opens the access: \\'' + variables.user + '\\'. "
         "This sets it: lockflight guard open ' + variables.name + ' --reason WHY'",
-        "Forbidden",
     ),
     Check(
         f"!variables.opens || size(bytes(variables.before[?{literal(GUARD_CHANGED_ANNOTATION)}].orValue(''))) <= "
         f"{_MAX_UNRECORDED_BYTES}",
         "'namespace ' + variables.name + ' has no room to note another opening: start the operator, which records "
         "the earlier ones'",
+        "Invalid",
     ),
 )
 
 
-def _annotation_path(annotation: str) -> str:
-    return f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(annotation)})"
-
-
 _STAMP_OPENING = (
-    "variables.opens ? [JSONPatch{op: 'add', path: "
-    + _annotation_path(BREAK_GLASS_ANNOTATION)
-    + ", value: variables.user}] : "
+    f"variables.opens ? {set_annotation(BREAK_GLASS_ANNOTATION, 'variables.user')} : "
     # Whoever ends the access removes the two annotations that people write. The third, which is stamped, goes as well.
     f"variables.until == '' && {literal(BREAK_GLASS_ANNOTATION)} in variables.annotations ? "
-    f"[JSONPatch{{op: 'remove', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}}}] : []"
+    f"{remove_annotation(BREAK_GLASS_ANNOTATION)} : []"
 )
 
 
@@ -174,53 +173,39 @@ _MARK_VARIABLES = {
 }
 
 
-def _set(annotation: str, value: str) -> str:
-    return f"[JSONPatch{{op: 'add', path: {_annotation_path(annotation)}, value: {value}}}]"
-
-
 def _remove(annotation: str) -> str:
-    path = _annotation_path(annotation)
-    return f"({literal(annotation)} in {ANNOTATIONS} ? [JSONPatch{{op: 'remove', path: {path}}}] : [])"
+    return f"({literal(annotation)} in {ANNOTATIONS} ? {remove_annotation(annotation)} : [])"
 
 
 _STAMP_OBJECT = (
     f"variables.subresource != '' ? [] : variables.applies ? {_remove(BREAK_GLASS_ANNOTATION)} + "
     f"(!variables.hasKeys || !({_KEYS} in {ANNOTATIONS}) ? [] : variables.keysLeft == '' ? "
-    f"{_remove(BREAK_GLASS_KEYS_ANNOTATION)} : {_set(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysLeft')}) : "
-    f"!variables.glassBroken ? [] : {ADD_ANNOTATIONS} + {_set(BREAK_GLASS_ANNOTATION, 'variables.user')} + "
-    f"(variables.hasKeys ? {_set(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysWritten')} : [])"
+    f"{_remove(BREAK_GLASS_KEYS_ANNOTATION)} : {set_annotation(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysLeft')}) : "
+    f"!variables.glassBroken ? [] : {ADD_ANNOTATIONS} + {set_annotation(BREAK_GLASS_ANNOTATION, 'variables.user')} + "
+    f"(variables.hasKeys ? {set_annotation(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysWritten')} : [])"
 )
 
 
-def policies(guard: Guard) -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects: the policy for opening access, and the mark on objects written during it."""
+def policies(guard: Guard) -> Iterator[Policy]:
+    """The policy for opening access, and the mark on objects written during it."""
     description = "Limits who can open break-glass access to a guarded namespace, and for how long."
-    yield (
-        "stamp-break-glass-opening",
-        mutating("stamp-break-glass-opening", description, _NAMESPACES, _VARIABLES, _STAMP_OPENING),
-    )
-    yield "break-glass", validating("break-glass", description, _NAMESPACES, _VARIABLES, _CHECKS)
-    marked = Match(
-        EVERYTHING.resources,
-        ["CREATE", "UPDATE"],
-        group=EVERYTHING.group,
-        namespaced=True,
-        excluded_resources=EVERYTHING.excluded_resources,
+    yield mutating("stamp-break-glass-opening", description, _NAMESPACES, _VARIABLES, _STAMP_OPENING)
+    yield validating("break-glass", description, _NAMESPACES, _VARIABLES, _CHECKS)
+    marked = replace(
+        EVERYTHING,
+        operations=["CREATE", "UPDATE"],
         condition=(
             f"'{GROUP_TOKEN}' in request.userInfo.?groups.orValue([]) || "
-            f"request.userInfo.?username.orValue('').startsWith('lockflight:deployer:') || {IS_TOOL}"
+            f"{USER}.startsWith('lockflight:deployer:') || {IS_TOOL}"
         ),
     )
-    yield (
+    yield mutating(
         "stamp-break-glass",
-        mutating(
-            "stamp-break-glass",
-            "Marks objects written during break-glass access. The next write by the deployer removes the mark.",
-            marked,
-            _MARK_VARIABLES,
-            _STAMP_OBJECT,
-            denied(guard),
-        ),
+        "Marks objects written during break-glass access. The next write by the deployer removes the mark.",
+        marked,
+        _MARK_VARIABLES,
+        _STAMP_OBJECT,
+        denied(guard),
     )
 
 
@@ -234,11 +219,10 @@ MAX_GUARD_CHANGES = 8192
 
 def _marks(namespace: str) -> str:
     """CEL: the labels that bind a Namespace and the writers allowed in it, as a list of ``name=value``."""
-    labels = f"[{', '.join(map(literal, GUARD_LABELS))}]"
     object_labels = f"{namespace}.metadata.?labels.orValue({{}})"
     annotations = f"{namespace}.metadata.?annotations.orValue({{}})"
     return (
-        f"{labels}.filter(k, k in {object_labels}).map(k, k + '=' + {object_labels}[k]) + "
+        f"{literals(GUARD_LABELS)}.filter(k, k in {object_labels}).map(k, k + '=' + {object_labels}[k]) + "
         f"({annotation_lines(annotations)}).map(l, 'writer=' + l) + "
         f"[{literal(TOOL_NAMESPACE_ANNOTATION)}].filter(k, k in {annotations})"
         f".map(k, k + '=' + {annotations}[k].replace('\\n', ' ').replace('\\t', ' '))"
@@ -247,7 +231,7 @@ def _marks(namespace: str) -> str:
 
 _CLOSED = "'" + CLOSED_SESSION.replace("\t", "\\t") + "'"
 _GUARD_CHANGE_VARIABLES = {
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "was": _marks("oldObject"),
     "becomes": _marks("object"),
     "guarded": f"oldObject.metadata.?labels[?{literal(TIER_LABEL)}].orValue('') in ['UAT', 'Production']",
@@ -271,7 +255,7 @@ _GUARD_CHANGE_VARIABLES = {
     ),
     "since": f"{_opening_entries('dyn(oldObject)')}.map(m, string(m.?time.orValue('')))[?0].orValue('')",
     "session": (
-        f"[{', '.join(map(literal, SESSION_ANNOTATIONS))}]"
+        f"{literals(SESSION_ANNOTATIONS)}"
         ".map(k, string(oldObject.metadata.?annotations[?k].orValue('')))"
         f".map(v, size(v) > {MAX_SESSION_VALUE} ? v.substring(0, {MAX_SESSION_VALUE}) : v)"
         ".map(v, '\\t=' + v.replace('\\n', ' ').replace('\\t', ' ')).join('')"
@@ -282,35 +266,29 @@ _GUARD_CHANGE_VARIABLES = {
     ),
 }
 
-_PATH = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(GUARD_CHANGED_ANNOTATION)})"
 _STAMP = (
     f"variables.now == variables.expected || variables.user == {literal(OPERATOR)} ? [] : variables.expected == '' ? "
-    f"[JSONPatch{{op: 'remove', path: {_PATH}}}] : "
-    f"{ADD_ANNOTATIONS} + "
-    f"[JSONPatch{{op: 'add', path: {_PATH}, value: variables.expected}}]"
+    f"{remove_annotation(GUARD_CHANGED_ANNOTATION)} : "
+    f"{ADD_ANNOTATIONS} + {set_annotation(GUARD_CHANGED_ANNOTATION, 'variables.expected')}"
 )
 
 
-def guard_change_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects. Without the stamp, the operator compares the Namespace with its previous state."""
+def guard_change_policies() -> Iterator[Policy]:
+    """The stamp and its check. Without the stamp, the operator compares the Namespace with its previous state."""
     match = Match(["namespaces", "namespaces/*"], ["UPDATE"], group="")
     description = "Keeps changes and openings of a namespace's guard in an annotation until they are recorded."
-    yield "stamp-guard-changes", mutating("stamp-guard-changes", description, match, _GUARD_CHANGE_VARIABLES, _STAMP)
-    yield (
+    yield mutating("stamp-guard-changes", description, match, _GUARD_CHANGE_VARIABLES, _STAMP)
+    yield validating(
         "guard-changes",
-        validating(
-            "guard-changes",
-            description,
-            match,
-            _GUARD_CHANGE_VARIABLES,
-            [
-                Check(
-                    "variables.now in [variables.before, variables.expected] || "
-                    f"variables.user == {literal(OPERATOR)} && variables.now == ''",
-                    f"'annotation {GUARD_CHANGED_ANNOTATION} contains who changed the guard of this namespace: it "
-                    "cannot be changed until Lockflight has recorded it'",
-                    "Forbidden",
-                )
-            ],
-        ),
+        description,
+        match,
+        _GUARD_CHANGE_VARIABLES,
+        [
+            Check(
+                "variables.now in [variables.before, variables.expected] || "
+                f"variables.user == {literal(OPERATOR)} && variables.now == ''",
+                f"'annotation {GUARD_CHANGED_ANNOTATION} contains who changed the guard of this namespace: it "
+                "cannot be changed until Lockflight has recorded it'",
+            )
+        ],
     )

@@ -4,11 +4,11 @@ That is the state of tickets, the approvals copied from them, imported freezes, 
 """
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 from lockflight.admission.accounts import CONNECTOR, USER
 from lockflight.admission.authors import NO_WEBHOOK
-from lockflight.admission.manifest import ANNOTATIONS, Check, Match, literal, mutating, validating
+from lockflight.admission.manifest import ANNOTATIONS, Check, Match, Policy, literal, mutating, validating
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.reviews import MAX_JOINS, MAX_RANGES
@@ -47,28 +47,29 @@ def _ticket_checks() -> Iterator[Check]:
     yield Check(
         "variables.connector || variables.old == variables.new",
         "'only the connector can write status.tickets. To use an existing ticket, set spec.ticket'",
-        "Forbidden",
     )
     yield Check(
         "!variables.connector || variables.new.all(t, t in variables.old || t.?by.orValue('') == variables.user)",
         f"'by must be your own user name, ' + variables.user + '. If it is absent, {NO_WEBHOOK}'",
-        "Forbidden",
     )
     yield Check(
         "!variables.connector || variables.added.all(t, variables.was.?changeSystem.?needsTicket.orValue(false) && "
         f"variables.was.?observedGeneration.orValue(0) == variables.generation && {_is_current('t')})",
         "'a new ticket must be for the current generation and plan, in the system that status.changeSystem names, "
         "while needsTicket is true: read the change again'",
+        "Invalid",
     )
     yield Check(
         "!variables.connector || variables.new.all(t, variables.old.all(o, o.key != t.key || o.system == t.system && "
         "o.generation == t.generation && o.?planDigest == t.?planDigest && (!has(o.id) || o.?id == t.?id)))",
         "'system, generation, plan and ID of a ticket cannot be changed: add another ticket'",
+        "Invalid",
     )
     yield Check(
         f"!variables.connector || size(variables.removed) == 0 || size(variables.new) == {MAX_TICKETS} && "
         f"variables.removed.all(o, !({_is_current('o')}))",
         "'a ticket can only be removed to make room for another, and not while it is for the current plan'",
+        "Invalid",
     )
     # The gate counts the age of a reading from this time, so it must be one that the operator has written.
     yield Check(
@@ -77,6 +78,7 @@ def _ticket_checks() -> Iterator[Check]:
         "variables.old.exists(o, o.key == t.key && o.?reading.?answers == t.?reading.?answers))",
         "'reading.answers must be the value of status.changeSystem.readingRequestedAt: read the change, and then the "
         "ticket, again'",
+        "Invalid",
     )
 
 
@@ -84,7 +86,6 @@ def _decision_checks() -> Iterator[Check]:
     yield Check(
         "variables.connector || !has(variables.entry.ticket)",
         "'only the connector can say that a decision was made in a ticket: remove ticket from the entry'",
-        "Forbidden",
     )
     yield Check(
         "!variables.connector || !variables.decides || variables.old.exists(o, has(o.id) && "
@@ -92,11 +93,10 @@ def _decision_checks() -> Iterator[Check]:
         "o.generation == variables.generation)",
         "'the connector can only relay a decision about the plan of its ticket: ticket must be the key of an existing "
         "ticket in status.tickets, and planDigest the digest of that ticket'",
-        "Forbidden",
     )
 
 
-def _tickets() -> list[dict[str, Any]]:
+def _tickets() -> Policy:
     decided = "object.?status.?approvals.orValue([]) != oldObject.?status.?approvals.orValue([])"
     return validating(
         "tickets",
@@ -107,7 +107,7 @@ def _tickets() -> list[dict[str, Any]]:
     )
 
 
-def _stamp() -> list[dict[str, Any]]:
+def _stamp() -> Policy:
     return mutating(
         STAMP,
         "Records who wrote an entry of status.tickets of changerequests.",
@@ -120,7 +120,7 @@ def _stamp() -> list[dict[str, Any]]:
     )
 
 
-def _reports() -> list[dict[str, Any]]:
+def _reports() -> Policy:
     return validating(
         "connector-reports",
         "Only the connector can write status.connector of a change system.",
@@ -129,18 +129,19 @@ def _reports() -> list[dict[str, Any]]:
         ),
         {"answers": "object.?status.?connector.?answers"},
         [
-            Check(_IS_CONNECTOR, "'only the connector can write status.connector'", "Forbidden"),
+            Check(_IS_CONNECTOR, "'only the connector can write status.connector'"),
             Check(
                 f"!({_IS_CONNECTOR}) || !variables.answers.hasValue() || "
                 "variables.answers == oldObject.?status.?readingRequestedAt || "
                 "variables.answers == oldObject.?status.?connector.?answers",
                 "'connector.answers must be the value of status.readingRequestedAt: read the object again'",
+                "Invalid",
             ),
         ],
     )
 
 
-def _source() -> list[dict[str, Any]]:
+def _source() -> Policy:
     def keeps(name: str) -> str:
         return f"sets.contains(variables.new.?{name}.orValue([]), variables.old.?{name}.orValue([]))"
 
@@ -165,16 +166,17 @@ def _source() -> list[dict[str, Any]]:
             "authors": "[variables.old, variables.new].map(s, s.?authors.orValue([]).map(a, string(a) + '\\n').join())",
         },
         [
-            Check(_IS_CONNECTOR, "'only the connector can write status.source'", "Forbidden"),
+            Check(_IS_CONNECTOR, "'only the connector can write status.source'"),
             Check(
                 f"!({_IS_CONNECTOR}) || {' && '.join((*fixed, *growing, authors))}",
                 "'what status.source says cannot be changed or removed: to have it read again, create a new release'",
+                "Invalid",
             ),
         ],
     )
 
 
-def _freezes() -> list[dict[str, Any]]:
+def _freezes() -> Policy:
     return validating(
         "imported-freezes",
         "The connector can create freezes and delete its own, and cannot touch any other.",
@@ -184,7 +186,6 @@ def _freezes() -> list[dict[str, Any]]:
             Check(
                 "request.operation != 'UPDATE'",
                 "'the connector cannot edit or lift a freeze: it creates another one, and deletes its own'",
-                "Forbidden",
             ),
             Check(
                 f"request.operation != 'CREATE' || request.namespace == '{ROOT_TOKEN}' && "
@@ -192,12 +193,10 @@ def _freezes() -> list[dict[str, Any]]:
                 f"variables.annotations[?{literal(CREATOR_ANNOTATION)}].orValue('') == {CONNECTOR}",
                 f"'an imported freeze must be in namespace {ROOT_TOKEN}, with the label {IMPORTED_LABEL}, and with the "
                 f"connector in annotation {CREATOR_ANNOTATION}'",
-                "Forbidden",
             ),
             Check(
                 f"request.operation != 'DELETE' || {DELETES_IMPORTED_FREEZE}",
                 "'the connector can only delete freezes that it has created, and whose spec nobody has edited'",
-                "Forbidden",
             ),
         ],
     )
@@ -211,10 +210,10 @@ DELETES_IMPORTED_FREEZE: Final = (
 """CEL: whether the connector deletes a freeze that it has imported. One that people have edited is theirs."""
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield STAMP, _stamp()
-    yield "tickets", _tickets()
-    yield "connector-reports", _reports()
-    yield "source-readings", _source()
-    yield "imported-freezes", _freezes()
+def policies() -> Iterator[Policy]:
+    """The stamp on tickets, and the policies for what the connector writes."""
+    yield _stamp()
+    yield _tickets()
+    yield _reports()
+    yield _source()
+    yield _freezes()

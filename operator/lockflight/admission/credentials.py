@@ -5,11 +5,10 @@ allow writes in every guarded namespace.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from lockflight.admission.accounts import MANAGER, NAMESPACE
 from lockflight.admission.guard import VARIABLES
-from lockflight.admission.manifest import Binding, Check, Match, literal, validating
+from lockflight.admission.manifest import Binding, Check, Match, Policy, literal, literals, validating
 from lockflight.admission.writers import CONTROLLERS
 from lockflight.api.common import CANARY, GROUP
 
@@ -36,28 +35,24 @@ _WILDCARD = (
 )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects. Kubernetes itself checks that the approver has the permission at all."""
-    yield (
+def _client_certificates() -> Policy:
+    """Kubernetes itself checks that the approver has the permission at all."""
+    return validating(
         "client-certificates",
-        validating(
-            "client-certificates",
-            "Client certificates can only be approved by users whose permission for the signer is granted by name.",
-            Match(
-                ["certificatesigningrequests/approval"],
-                ["UPDATE"],
-                group="certificates.k8s.io",
-                condition=(
-                    f"object.spec.signerName == {literal(SIGNER)} && {_approved('object')} && "
-                    f"!({_approved('oldObject')})"
-                ),
+        "Client certificates can only be approved by users whose permission for the signer is granted by name.",
+        Match(
+            ["certificatesigningrequests/approval"],
+            ["UPDATE"],
+            group="certificates.k8s.io",
+            condition=(
+                f"object.spec.signerName == {literal(SIGNER)} && {_approved('object')} && !({_approved('oldObject')})"
             ),
-            VARIABLES,
-            [
-                Check(f"variables.controller || !{_approves('signers', CANARY)}", _WILDCARD, "Forbidden"),
-                Check(f"variables.controller || !{_approves(CANARY, 'approve')}", _WILDCARD, "Forbidden"),
-            ],
         ),
+        VARIABLES,
+        [
+            Check(f"variables.controller || !{_approves('signers', CANARY)}", _WILDCARD),
+            Check(f"variables.controller || !{_approves(CANARY, 'approve')}", _WILDCARD),
+        ],
     )
 
 
@@ -67,7 +62,7 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
 SELECTOR = {"matchLabels": {"kubernetes.io/metadata.name": NAMESPACE}}
 
 _ACCOUNT = "kubernetes.io/service-account.name"
-_OURS = f"[{', '.join(map(literal, sorted(CONTROLLERS)))}]"
+_OURS = literals(sorted(CONTROLLERS))
 _VARIABLES = VARIABLES | {
     "account": (
         "request.resource.resource == 'serviceaccounts' ? request.?name.orValue('') : "
@@ -89,40 +84,39 @@ _RUNS_THEM = (
 )
 
 
-def controller_account_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield (
+def _controller_accounts() -> Policy:
+    return validating(
         "controller-accounts",
-        validating(
-            "controller-accounts",
-            "Kubernetes controllers can write in guarded namespaces, so nobody else can get their tokens.",
-            Match(["serviceaccounts/token", "secrets", "pods"], ["CREATE", "UPDATE"], group=""),
-            _VARIABLES,
-            [
-                Check(
-                    "request.resource.resource != 'serviceaccounts' || !variables.theirs || "
-                    f"variables.user == {literal(MANAGER)} || variables.controller || {_RUNS_THEM}",
-                    "'service account ' + variables.account + ' belongs to a cluster controller that can write in "
-                    "guarded namespaces: only the user that runs the controllers can request its tokens. If that is "
-                    "you, add yourself to guard.writers of the chart lockflight: ' + variables.self + ' create "
-                    "serviceaccounts/token'",
-                    "Forbidden",
-                ),
-                Check(
-                    "request.resource.resource != 'secrets' || !variables.theirs || "
-                    "object.?type.orValue('') != 'kubernetes.io/service-account-token'",
-                    "'a Secret of type kubernetes.io/service-account-token would contain a token of ' + "
-                    "variables.account + ', a cluster controller that can write in guarded namespaces: use another "
-                    "service account'",
-                    "Forbidden",
-                ),
-                Check(
-                    "request.resource.resource != 'pods' || !variables.theirs",
-                    "'a pod cannot use service account ' + variables.account + ', which belongs to a cluster "
-                    "controller that can write in guarded namespaces: use another service account'",
-                    "Forbidden",
-                ),
-            ],
-            [Binding(SELECTOR)],
-        ),
+        "Kubernetes controllers can write in guarded namespaces, so nobody else can get their tokens.",
+        Match(["serviceaccounts/token", "secrets", "pods"], ["CREATE", "UPDATE"], group=""),
+        _VARIABLES,
+        [
+            Check(
+                "request.resource.resource != 'serviceaccounts' || !variables.theirs || "
+                f"variables.user == {literal(MANAGER)} || variables.controller || {_RUNS_THEM}",
+                "'service account ' + variables.account + ' belongs to a cluster controller that can write in "
+                "guarded namespaces: only the user that runs the controllers can request its tokens. If that is "
+                "you, add yourself to guard.writers of the chart lockflight: ' + variables.self + ' create "
+                "serviceaccounts/token'",
+            ),
+            Check(
+                "request.resource.resource != 'secrets' || !variables.theirs || "
+                "object.?type.orValue('') != 'kubernetes.io/service-account-token'",
+                "'a Secret of type kubernetes.io/service-account-token would contain a token of ' + "
+                "variables.account + ', a cluster controller that can write in guarded namespaces: use another "
+                "service account'",
+            ),
+            Check(
+                "request.resource.resource != 'pods' || !variables.theirs",
+                "'a pod cannot use service account ' + variables.account + ', which belongs to a cluster "
+                "controller that can write in guarded namespaces: use another service account'",
+            ),
+        ],
+        [Binding(SELECTOR)],
     )
+
+
+def policies() -> Iterator[Policy]:
+    """The policies for certificates and for tokens."""
+    yield _client_certificates()
+    yield _controller_accounts()

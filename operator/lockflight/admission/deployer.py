@@ -10,17 +10,26 @@ impersonate everybody, which no policy sees.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from lockflight.admission.accounts import IS_TOOL, TOOL_ACCOUNT, USER
-from lockflight.admission.manifest import ANY, OPERATOR, Check, Match, has_permission, literal, validating
+from lockflight.admission.manifest import (
+    ANY,
+    OPERATOR,
+    Check,
+    Match,
+    Policy,
+    has_permission,
+    literal,
+    literals,
+    validating,
+)
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECRET_TYPES, WORKLOADS
 from lockflight.api.common import CANARY, GROUP, PROBE, STACK_LABEL
 from lockflight.api.environment_rules import LADDER_ROLES
 from lockflight.api.routine import ON_CALL_ROLE
 
-_LADDER = ", ".join(literal(name) for name in (*LADDER_ROLES, ON_CALL_ROLE))
+_LADDER = literals((*LADDER_ROLES, ON_CALL_ROLE))
 """The ClusterRoles for the access levels."""
 
 _RESOURCE = "request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)"
@@ -59,7 +68,6 @@ _FURTHER_NAMESPACES = (
         f"!({literal(STACK_LABEL)} in namespaceObject.metadata.?labels.orValue({{}}))",
         "'namespace ' + variables.place + ' belongs to a stack or to Lockflight, so it cannot be a further namespace: "
         "remove it from spec.target.furtherNamespaces'",
-        "Forbidden",
     ),
     Check(
         f"!variables.further || !(variables.resource in {list(WORKLOADS)}) && "
@@ -67,14 +75,12 @@ _FURTHER_NAMESPACES = (
         f"!(variables.resource == 'secrets' && variables.bound.?type.orValue('') in {list(SECRET_TYPES)})",
         "'a further namespace cannot get workloads, tokens, Helm records, or objects whose names begin with "
         "lockflight: move this ' + variables.kind + ' from ' + variables.place + ' to ' + variables.home",
-        "Forbidden",
     ),
     Check(
         # Helm does not mark hooks with their release.
         "!variables.further || request.operation == 'CREATE' || variables.own || 'helm.sh/hook' in variables.notes",
         "variables.kind + ' ' + request.?name.orValue('') + ' in ' + variables.place + ' was not installed by a "
         "release in ' + variables.home + ': give the object of the chart another name'",
-        "Forbidden",
     ),
 )
 
@@ -82,18 +88,19 @@ _SUBJECT_NAMESPACE = "s.?namespace.orValue(variables.place)"
 """For RBAC, a service account without a namespace is in the namespace of the RoleBinding."""
 
 
-def _virtual() -> list[dict[str, Any]]:
+def _any_request(condition: str) -> Match:
+    reviews = ("authorization.k8s.io/*", "authentication.k8s.io/*")
+    return Match(
+        ["*/*"], ["CREATE", "UPDATE", "DELETE", "CONNECT"], ANY, excluded_resources=reviews, condition=condition
+    )
+
+
+def _virtual() -> Policy:
     return validating(
         "deployer",
         "Virtual users can only work in their own namespace, and deployers in the further namespaces of their "
         "environment. Charts can only bind roles to service accounts in their own namespace.",
-        Match(
-            ["*/*"],
-            ["CREATE", "UPDATE", "DELETE", "CONNECT"],
-            group=ANY,
-            excluded_resources=("authorization.k8s.io/*", "authentication.k8s.io/*"),
-            condition=_IS_LIMITED,
-        ),
+        _any_request(_IS_LIMITED),
         _USER,
         [
             Check(
@@ -104,7 +111,6 @@ def _virtual() -> list[dict[str, Any]]:
                 "(variables.deployer ? ': for a cluster add-on, ask the platform team to add it with ' + "
                 "variables.resource + ' to spec.target.furtherNamespaces of the environment, and to update the chart "
                 "lockflight-stack' : '')",
-                "Forbidden",
             ),
             *_FURTHER_NAMESPACES,
             Check(
@@ -115,20 +121,17 @@ def _virtual() -> list[dict[str, Any]]:
                 "'charts can only bind roles to service accounts in namespace ' + variables.home + ': remove other "
                 "subjects from RoleBinding ' + object.metadata.name + ', and ask the platform team for access for "
                 "people'",
-                "Forbidden",
             ),
             Check(
                 "!variables.access || request.resource.group == 'rbac.authorization.k8s.io' && "
                 "request.resource.resource == 'rolebindings'",
                 "variables.user + ' can only write RoleBindings for access levels'",
-                "Forbidden",
             ),
             Check(
                 "!variables.access || variables.kind != 'RoleBinding' || "
-                f"variables.bound.roleRef.kind == 'ClusterRole' && variables.bound.roleRef.name in [{_LADDER}]",
+                f"variables.bound.roleRef.kind == 'ClusterRole' && variables.bound.roleRef.name in {_LADDER}",
                 "variables.user + ' can only write RoleBindings for access levels, not for role ' + "
                 "variables.bound.roleRef.name",
-                "Forbidden",
             ),
             Check(
                 "!variables.access || variables.kind != 'RoleBinding' || request.operation == 'DELETE' || "
@@ -137,7 +140,6 @@ def _virtual() -> list[dict[str, Any]]:
                 f"'system:serviceaccount:' + {_SUBJECT_NAMESPACE} + ':' + s.name == {literal(OPERATOR)}))",
                 "variables.user + ' cannot grant access to system groups or to Lockflight: remove them from "
                 "RoleBinding ' + object.metadata.name",
-                "Forbidden",
             ),
         ],
     )
@@ -150,17 +152,11 @@ _LOCKFLIGHT_API = f"^[^.]+[.]{GROUP.replace('.', '[.]')}$"
 _IS_AUTOSCALER = "s.?namespace.orValue('') == '{}' && s.name == '{}'".format(*AUTOSCALER_ACCOUNT)
 
 
-def _cluster_resources() -> list[dict[str, Any]]:
+def _cluster_resources() -> Policy:
     return validating(
         "cluster-resources",
         "Deployers can only write the cluster-scoped resources that their environment allows.",
-        Match(
-            ["*/*"],
-            ["CREATE", "UPDATE", "DELETE", "CONNECT"],
-            group=ANY,
-            excluded_resources=("authorization.k8s.io/*", "authentication.k8s.io/*"),
-            condition=f"request.?namespace.orValue('') == '' && ({_IS_LIMITED})",
-        ),
+        _any_request(f"request.?namespace.orValue('') == '' && ({_IS_LIMITED})"),
         {
             "user": _AS_DEPLOYER,
             "home": "variables.user.replace('lockflight:deployer:', '')",
@@ -172,7 +168,6 @@ def _cluster_resources() -> list[dict[str, Any]]:
             Check(
                 f"!variables.name.startsWith('lockflight') && !variables.name.matches('{_LOCKFLIGHT_API}')",
                 "variables.name + ' belongs to Lockflight, so charts cannot contain it'",
-                "Forbidden",
             ),
             Check(
                 "variables.resource != 'clusterrolebindings.rbac.authorization.k8s.io' || "
@@ -181,7 +176,6 @@ def _cluster_resources() -> list[dict[str, Any]]:
                 f"(s.?namespace.orValue('') == variables.home || {_IS_AUTOSCALER}))",
                 "'charts can only bind cluster roles to service accounts in namespace ' + variables.home + ': remove "
                 "other subjects from ClusterRoleBinding ' + variables.name",
-                "Forbidden",
             ),
             Check(
                 has_permission("deploy", "clusterresources", "variables.resource")
@@ -189,7 +183,6 @@ def _cluster_resources() -> list[dict[str, Any]]:
                 + f" && !{has_permission('deploy', 'clusterresources', literal(CANARY))}",
                 "variables.user + ' cannot write ' + variables.resource + ': ask the platform team to add it to "
                 "spec.target.clusterResources of the environment, and to update the chart lockflight-stack'",
-                "Forbidden",
             ),
         ],
     )
@@ -199,7 +192,7 @@ def _cluster_resources() -> list[dict[str, Any]]:
 _NAMES = f"n.startsWith('lockflight:') || n.matches('(^|:){TOOL_ACCOUNT}') || n == {literal(OPERATOR)}"
 
 
-def _impersonation() -> list[dict[str, Any]]:
+def _impersonation() -> Policy:
     return validating(
         "impersonation",
         "Only the platform team can create roles for impersonating a deployer or the operator.",
@@ -228,49 +221,32 @@ def _impersonation() -> list[dict[str, Any]]:
                 "!variables.changed || !variables.impersonates || " + has_permission("bind", "targetnamespaces", "''"),
                 "'role ' + object.metadata.name + ' allows impersonation of a Lockflight user, which bypasses all "
                 "policies: ask for the permission bind on targetnamespaces'",
-                "Forbidden",
             ),
             Check(
                 f"!variables.binding || !object.roleRef.name.matches('{IMPERSONATION_ROLES}') || variables.operators",
                 "'role ' + object.roleRef.name + ' allows impersonation of the deployers of a stack: it can only be "
                 "bound to the operator'",
-                "Forbidden",
             ),
         ],
     )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield "deployer", _virtual()
-    yield "cluster-resources", _cluster_resources()
-    yield "impersonation", _impersonation()
-
-
 # The virtual user of the self-test can only send dry-run requests.
 
 
-def probe_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield (
+def _probe() -> Policy:
+    return validating(
         "probe",
-        validating(
-            "probe",
-            "The virtual user that tests guarded namespaces can only send dry-run requests.",
-            Match(
-                ["*/*"],
-                ["CREATE", "UPDATE", "DELETE", "CONNECT"],
-                group=ANY,
-                excluded_resources=("authorization.k8s.io/*", "authentication.k8s.io/*"),
-                condition=f"request.userInfo.?username.orValue('') == {literal(PROBE)}",
-            ),
-            {"asks": "request.?dryRun.orValue(false)"},
-            [
-                Check(
-                    "variables.asks",
-                    f"'{PROBE} can only send dry-run requests'",
-                    "Forbidden",
-                )
-            ],
-        ),
+        "The virtual user that tests guarded namespaces can only send dry-run requests.",
+        _any_request(f"{USER} == {literal(PROBE)}"),
+        {"asks": "request.?dryRun.orValue(false)"},
+        [Check("variables.asks", f"'{PROBE} can only send dry-run requests'")],
     )
+
+
+def policies() -> Iterator[Policy]:
+    """The policies for virtual users."""
+    yield _virtual()
+    yield _cluster_resources()
+    yield _impersonation()
+    yield _probe()

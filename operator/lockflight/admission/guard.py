@@ -14,8 +14,20 @@ from lockflight.admission.accounts import (
     NAMESPACE_CONTROLLER,
     STORAGE_VERSION_MIGRATOR,
     TOOL_ACCOUNT,
+    USER,
 )
-from lockflight.admission.manifest import ANY, OPERATOR, Binding, Check, Match, has_permission, literal, validating
+from lockflight.admission.manifest import (
+    ANY,
+    OPERATOR,
+    Binding,
+    Check,
+    Match,
+    Policy,
+    has_permission,
+    literal,
+    literals,
+    validating,
+)
 from lockflight.admission.writers import FORBIDDEN, GROUP_TOKEN, LINE, ROOT_TOKEN, WRITERS_TOKEN, Guard
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
@@ -64,7 +76,7 @@ _MATCHES = (
 
 def equal_except(old: str, new: str, *keys: str) -> str:
     """CEL: whether two maps are equal except for ``keys``."""
-    free = "[" + ", ".join(map(literal, keys)) + "]"
+    free = literals(keys)
     return (
         f"({new}.all(k, k in {free} || {old}[?k] == optional.of({new}[k])) && {old}.all(k, k in {free} || k in {new}))"
     )
@@ -136,7 +148,7 @@ _METADATA_ALONE = " && ".join(
 )
 
 VARIABLES = {
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "groups": "request.userInfo.?groups.orValue([])",
     "place": "request.?namespace.orValue('')",
     "operation": (
@@ -311,31 +323,27 @@ SHELL = Check(
     "variables.what + ' is refused because namespace ' + variables.place + ' is guarded. ' + "
     f"(variables.lacksGroup ? '{_JOIN}' : 'In an emergency, open "
     "break-glass access: lockflight guard open ' + variables.place + ' --reason WHY')",
-    "Forbidden",
 )
 
 TOKENS = Check(
     "variables.what != 'serviceaccounts/token' || variables.controller || variables.named",
     "'a token for service account ' + request.?name.orValue('') + ' is refused because namespace ' + variables.place "
     "+ ' is guarded" + _ASK,
-    "Forbidden",
 )
 
-_ROOT_TOKENS = Check(f"{TOKENS.expression} || variables.ownToken", TOKENS.message, "Forbidden")
+_ROOT_TOKENS = Check(f"{TOKENS.expression} || variables.ownToken", TOKENS.message)
 
 _TOKEN_SECRETS = Check(
     "!variables.tokenSecret || variables.deployer || variables.tool || variables.named",
     "'a Secret of type kubernetes.io/service-account-token contains a token that never expires. It is refused for "
     "service account ' + object.metadata.?annotations[?'kubernetes.io/service-account.name'].orValue('') + ' "
     "because namespace ' + variables.place + ' is guarded: use a projected token in the pod'",
-    "Forbidden",
 )
 
 _ONE_PURPOSE = Check(
     "!variables.controller || !variables.astray",
     "variables.user + ' can only clean up in guarded namespace ' + variables.place + ': it cannot ' + "
     "variables.operation + ' this object of ' + variables.what",
-    "Forbidden",
 )
 
 _RECORDS = Check(
@@ -344,7 +352,6 @@ _RECORDS = Check(
     "'Secrets with Helm revisions record what is deployed, so only the deployer can write them in namespace ' + "
     "variables.place + ': to deploy or roll back a release, use "
     "lockflight -n STACK promote RELEASE --env ENVIRONMENT'",
-    "Forbidden",
 )
 
 _WRITERS = Check(
@@ -357,7 +364,6 @@ _WRITERS = Check(
     "variables.place + ' is guarded: promote a release instead' + "
     f"(variables.lacksGroup ? '. {_JOIN}' : variables.routine || variables.fromCronJob ? '. {_ON_CALL}' : '') + '"
     + _ASK,
-    "Forbidden",
 )
 
 _ROOT = Check(
@@ -366,7 +372,6 @@ _ROOT = Check(
     f"request.resource.group == '{GROUP}' || " + has_permission("bind", "targetnamespaces", "variables.place"),
     "variables.user + ' cannot ' + variables.operation + ' ' + variables.what + ' in namespace ' + variables.place + "
     "', where Lockflight runs: ask for the permission bind on targetnamespaces/' + variables.place + '" + _ASK,
-    "Forbidden",
 )
 
 
@@ -386,7 +391,6 @@ _DELETES = Check(
     f"(variables.lacksGroup ? '{_JOIN}' : 'Have its applications removed, then take it out of its "
     f"stack: kubectl label namespace ' + variables.place + ' {STACK_LABEL}- {ENVIRONMENT_LABEL}- {TIER_LABEL}- (or, "
     "in an emergency, open break-glass access: lockflight guard open ' + variables.place + ' --reason WHY)')",
-    "Forbidden",
 )
 
 
@@ -419,27 +423,21 @@ def _bindings(guard: Guard) -> list[Binding]:
     ]
 
 
-def policies(guard: Guard) -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects, for target namespaces and for the operator's namespace."""
+def policies(guard: Guard) -> Iterator[Policy]:
+    """The policies for target namespaces and for the operator's namespace."""
     description = (
         "In a guarded namespace, only its deployer, cluster controllers and writers listed by the platform team can "
         "write."
     )
     common = [_TOKEN_SECRETS, _ONE_PURPOSE]
     checks = [SHELL, TOKENS, *common, _RECORDS, _WRITERS]
-    yield "guard", validating("guard", description, EVERYTHING, VARIABLES, checks, _bindings(guard))
+    yield validating("guard", description, EVERYTHING, VARIABLES, checks, _bindings(guard))
     description = "Deleting a guarded namespace requires break-glass access."
-    yield (
-        "guard-deletion",
-        validating("guard-deletion", description, _DELETION, _DELETION_VARIABLES, [_DELETES], _bindings(guard)),
-    )
+    yield validating("guard-deletion", description, _DELETION, _DELETION_VARIABLES, [_DELETES], _bindings(guard))
     root = {"matchLabels": {"kubernetes.io/metadata.name": ROOT_TOKEN}}
     actions = ("Deny",) if guard.root == "Deny" else _REPORTS
     description = (
         "In the operator's namespace, only cluster controllers and users with the permission bind on it can write."
     )
     bindings = [] if guard.root == "Off" else [Binding(root, actions)]
-    yield (
-        "guard-root",
-        validating("guard-root", description, EVERYTHING, VARIABLES, [SHELL, _ROOT_TOKENS, *common, _ROOT], bindings),
-    )
+    yield validating("guard-root", description, EVERYTHING, VARIABLES, [SHELL, _ROOT_TOKENS, *common, _ROOT], bindings)

@@ -8,7 +8,7 @@ cannot have limits, because target clusters with older policies would ignore the
 
 from typing import Final
 
-from lockflight.admission.manifest import literal
+from lockflight.admission.manifest import literals
 
 _DEPLOYERS: Final = ("helm", "helm-controller", "argocd-controller", "kustomize-controller")
 """Field managers of deployed objects. Labels would not do: controllers copy them to the objects that they create."""
@@ -17,7 +17,7 @@ _DEPLOYERS: Final = ("helm", "helm-controller", "argocd-controller", "kustomize-
 def _differing(old: str, new: str, *ignored: str) -> str:
     """The keys in which two maps differ."""
     keys = f"({new}.filter(k, !(k in {old}) || {old}[k] != {new}[k]) + {old}.filter(k, !(k in {new})))"
-    return f"{keys}.filter(k, !(k in [{', '.join(map(literal, ignored))}]))" if ignored else keys
+    return f"{keys}.filter(k, !(k in {literals(ignored)}))" if ignored else keys
 
 
 def _differing_at(path: str, *ignored: str) -> str:
@@ -51,7 +51,7 @@ VARIABLES: Final = {
     "own": (
         "!(variables.base == 'secrets' && variables.secretType) && "
         "!variables.written.metadata.?managedFields.orValue([]).exists(m, "
-        f"m.?manager.orValue('') in [{', '.join(map(literal, _DEPLOYERS))}])"
+        f"m.?manager.orValue('') in {literals(_DEPLOYERS)})"
     ),
     # Each container of a workload's template before and after, by name and in the same order; otherwise none.
     "containers": (

@@ -5,7 +5,7 @@ placeholders: parameters (``paramKind``) could be edited, and do not work in sta
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, Literal
@@ -95,6 +95,9 @@ PREFIX = "lockflight-"
 
 ANY = "*"
 
+type Policy = list[dict[str, Any]]
+"""A policy, followed by its bindings. It is shipped in a file that has its name, without the prefix."""
+
 
 @dataclass(frozen=True, slots=True)
 class Check:
@@ -102,7 +105,7 @@ class Check:
 
     expression: str
     message: str
-    reason: Literal["Invalid", "Forbidden"] = "Invalid"
+    reason: Literal["Invalid", "Forbidden"] = "Forbidden"
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,6 +185,11 @@ def literal(text: str) -> str:
     return "'" + text.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n") + "'"
 
 
+def literals(texts: Iterable[str]) -> str:
+    """A CEL list of string literals."""
+    return f"[{', '.join(map(literal, texts))}]"
+
+
 HAS_ANNOTATIONS = "object.metadata.?annotations.orValue(null) != null"
 """CEL. Server-side apply passes on the ``annotations: null`` of a custom resource, for which ``has`` is true."""
 
@@ -190,6 +198,20 @@ ANNOTATIONS = f"({HAS_ANNOTATIONS} ? object.metadata.annotations : {{}})"
 
 ADD_ANNOTATIONS = f"({HAS_ANNOTATIONS} ? [] : [JSONPatch{{op: 'add', path: '/metadata/annotations', value: {{}}}}])"
 """CEL: the patch that must come before one that adds an annotation."""
+
+
+def _annotation_path(name: str) -> str:
+    return f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(name)})"
+
+
+def set_annotation(name: str, value: str) -> str:
+    """CEL: the patch that sets an annotation to the expression ``value``."""
+    return f"[JSONPatch{{op: 'add', path: {_annotation_path(name)}, value: {value}}}]"
+
+
+def remove_annotation(name: str) -> str:
+    """CEL: the patch that removes an annotation, which must exist."""
+    return f"[JSONPatch{{op: 'remove', path: {_annotation_path(name)}}}]"
 
 
 def _head(kind: str, name: str, description: str) -> dict[str, Any]:
@@ -229,7 +251,7 @@ def validating(
     variables: Mapping[str, str],
     checks: Sequence[Check],
     bindings: Sequence[Binding] = EVERYWHERE,
-) -> list[dict[str, Any]]:
+) -> Policy:
     """A validating policy and its bindings. Fails closed and applies everywhere unless the bindings say otherwise."""
     policy = _head("ValidatingAdmissionPolicy", name, description) | {
         "spec": {
@@ -275,7 +297,7 @@ def mutating(  # noqa: PLR0913
     bindings: Sequence[Binding] = EVERYWHERE,
     *,
     reinvoked: bool = True,
-) -> list[dict[str, Any]]:
+) -> Policy:
     """A mutating policy with one JSON patch, and its bindings.
 
     ``reinvoked``: it runs a second time after any policy has changed the object, including this one.

@@ -5,9 +5,8 @@ nulls in the annotation and in the object are compared by their keys and their n
 """
 
 from collections.abc import Iterator
-from typing import Any
 
-from lockflight.admission.manifest import Check, Match, literal, validating
+from lockflight.admission.manifest import Check, Match, Policy, literal, literals, validating
 
 _APPLIED = "metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')"
 _SEND_WHOLE_OBJECTS = ("kubectl-create", "kubectl-replace", "kubectl-edit", "")
@@ -51,8 +50,8 @@ def _variables(obj: str, prefix: str) -> dict[str, str]:
     }
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """The file name and its objects."""
+def policies() -> Iterator[Policy]:
+    """The policy that refuses such an apply."""
     variables = {
         **_variables("object", "new"),
         **_variables("oldObject", "old"),
@@ -69,20 +68,16 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         "kubectl apply drops null from Helm values, so the chart would keep the default that null removes: "
         "use kubectl apply --server-side, or the sync option ServerSideApply=true in Argo CD"
     )
-    managers = ", ".join(map(literal, _SEND_WHOLE_OBJECTS))
-    yield (
+    yield validating(
         "null-values",
-        validating(
-            "null-values",
-            "Refuses a client-side apply that drops a null from Helm values.",
-            Match(
-                ("releases", "environments"),
-                ("CREATE", "UPDATE"),
-                condition=f"object.{_APPLIED}.contains('\":null') && "
-                f"(oldObject == null || oldObject.{_APPLIED} != object.{_APPLIED}) && "
-                f"!(request.?options.?fieldManager.orValue('') in [{managers}])",
-            ),
-            variables,
-            [Check(is_kept, literal(message))],
+        "Refuses a client-side apply that drops a null from Helm values.",
+        Match(
+            ("releases", "environments"),
+            ("CREATE", "UPDATE"),
+            condition=f"object.{_APPLIED}.contains('\":null') && "
+            f"(oldObject == null || oldObject.{_APPLIED} != object.{_APPLIED}) && "
+            f"!(request.?options.?fieldManager.orValue('') in {literals(_SEND_WHOLE_OBJECTS)})",
         ),
+        variables,
+        [Check(is_kept, literal(message), "Invalid")],
     )

@@ -11,7 +11,6 @@ and resumes them.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from lockflight.admission.accounts import IS_TOOL, USER
 from lockflight.admission.guard import VARIABLES, equal_except
@@ -21,9 +20,11 @@ from lockflight.admission.manifest import (
     PREFIX,
     Check,
     Match,
+    Policy,
     has_permission,
     literal,
     mutating,
+    set_annotation,
     validating,
 )
 from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
@@ -65,7 +66,6 @@ _CHECKS = (
         "variables.isJob || variables.restart || !variables.limited",
         "'with purpose OnCall, you can restart and scale ' + object.metadata.name + ', but not change it: use kubectl "
         "rollout restart or kubectl scale, or promote a release'",
-        "Forbidden",
     ),
     Check(
         "!variables.isJob || variables.heldJob || !variables.limited",
@@ -73,14 +73,12 @@ _CHECKS = (
         "--from=cronjob/CRONJOB' + "
         "(variables.fromCronJob ? ', with a name that does not begin with lockflight. If Lockflight has not stamped "
         f"it, also set spec.suspend to true, and annotation {STARTED_BY_ANNOTATION} to ' + variables.user : '')",
-        "Forbidden",
     ),
 )
 
 
 def _annotate(name: str, value: str) -> str:
-    path = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(name)})"
-    return f"{ADD_ANNOTATIONS} + [JSONPatch{{op: 'add', path: {path}, value: {value}}}]"
+    return f"{ADD_ANNOTATIONS} + {set_annotation(name, value)}"
 
 
 _PATCH = (
@@ -130,7 +128,7 @@ _OTHERS = "ask a developer (people.releasers) or a release manager"
 
 
 def _job_check(resource: str, allowed: str, message: str) -> Check:
-    return Check(f"variables.resource != '{resource}' || {allowed} || variables.free", message, "Forbidden")
+    return Check(f"variables.resource != '{resource}' || {allowed} || variables.free", message)
 
 
 def _edits_only(*fields: str) -> str:
@@ -171,12 +169,12 @@ _JOB_CHECKS = (
 )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
+def policies() -> Iterator[Policy]:
+    """The policies for stacks and for targets, and the stamp."""
     description = "The job on call can only abort, roll back, hold, freeze, and raise and promote emergencies."
-    yield "on-call-job", validating("on-call-job", description, _JOB, _JOB_VARIABLES, _JOB_CHECKS)
+    yield validating("on-call-job", description, _JOB, _JOB_VARIABLES, _JOB_CHECKS)
     name = ON_CALL_POLICY.removeprefix(PREFIX)
     description = "The role for purpose OnCall can only restart workloads, and create Jobs that wait to be checked."
-    yield name, validating(name, description, _WORKLOADS, _VARIABLES, _CHECKS)
+    yield validating(name, description, _WORKLOADS, _VARIABLES, _CHECKS)
     description = "Notes who restarts a workload or runs a CronJob, and suspends that Job until it is checked."
-    yield STAMP, mutating(STAMP, description, _WORKLOADS, _VARIABLES, _PATCH)
+    yield mutating(STAMP, description, _WORKLOADS, _VARIABLES, _PATCH)

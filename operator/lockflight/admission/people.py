@@ -10,12 +10,21 @@ wildcard, because whoever installs a stack writes its rules.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
 
 from lockflight.admission import persons
 from lockflight.admission.accounts import USER
 from lockflight.admission.authors import NO_WEBHOOK
-from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
+from lockflight.admission.manifest import (
+    OPERATOR,
+    Check,
+    Match,
+    Policy,
+    has_permission,
+    literal,
+    literals,
+    mutating,
+    validating,
+)
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
 from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION, GROUP, INDEPENDENCE_LABEL
@@ -153,6 +162,7 @@ _EVIDENCE_NEEDS_REASON = Check(
     "'you reported ' + string(variables.entry.type) + ' as Failed, and replacing that needs a reason, which approvers "
     'will see: add --reason WHY to lockflight attest, or "reason":"WHY" to the entry. If these are reports of one '
     "run, it has failed: give them all to one lockflight attest'",
+    "Invalid",
 )
 _RESULT_NEEDS_REASON = Check(
     "!variables.judged || variables.entry.?result.orValue('') != 'Passed' || "
@@ -165,6 +175,7 @@ _RESULT_NEEDS_REASON = Check(
     ".exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')",
     "'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add "
     '--comment WHY to lockflight attest, or "comment":"WHY" to the entry\'',
+    "Invalid",
 )
 _APPROVALS = "variables.was.?approvals.orValue([])"
 _SUBMITTERS = "variables.submissions.map(s, s.?by.orValue(''))"
@@ -583,17 +594,15 @@ def _shape(row: PeopleList) -> Iterator[Check]:
     yield Check(
         f"!variables.operator || {_by_operator(row)}",
         f"'only people can write status.{row.field}, not the operator'",
-        "Forbidden",
     )
     fields = [other.field for other in LISTS if other.plural == row.plural]
     if row.field == fields[0]:
         # Once per kind: the fields besides all of its lists.
-        is_peoples_list = f"k in [{', '.join(map(literal, filter(None, (*fields, row.connector_field))))}]"
+        is_peoples_list = f"k in {literals(filter(None, (*fields, row.connector_field)))}"
         yield Check(
             f"variables.operator || (variables.becomes.all(k, {is_peoples_list} || variables.was[?k] == "
             f"optional.of(variables.becomes[k])) && variables.was.all(k, {is_peoples_list} || k in variables.becomes))",
             f"'in status, people can only write {', '.join(fields)}. To add an entry: ' + variables.how",
-            "Forbidden",
         )
     is_exempt = "variables.operator" if row.is_inbox else "variables.old == variables.new"
     if row.is_of_rule:
@@ -604,10 +613,12 @@ def _shape(row: PeopleList) -> Iterator[Check]:
         "i >= size(variables.old) || i < size(variables.new) && variables.old[i] == variables.new[i])",
         "'entries cannot be changed, moved or removed, and a merge patch replaces the whole list."
         f"{retraction} To add an entry, put all its fields into: ' + variables.how",
+        "Invalid",
     )
     yield Check(
         "size(variables.new) <= size(variables.old) + 1",
         "'only one entry per request is allowed: ' + variables.how",
+        "Invalid",
     )
 
 
@@ -617,7 +628,6 @@ def _same_person(name: str, barred_as: str, consequence: str, exempt: str = "") 
         f"!variables.approves{exempt} || size({barred_as}) == 0",
         f"'four eyes: ' + {name} + ' may be the same person as ' + {barred_as}[0] + ', who made or requested this, "
         f"so {consequence}: ask somebody else. {persons.SEPARATE}'",
-        "Forbidden",
     )
 
 
@@ -628,26 +638,26 @@ def _deputy(row: PeopleList) -> Iterator[Check]:
         "!variables.judged || variables.principal == '' || variables.principal != variables.user && "
         "!variables.principal.startsWith('system:') && !variables.principal.startsWith('lockflight:')",
         "'onBehalfOf must be another person: remove it to decide in your own name'",
+        "Invalid",
     )
     yield Check(
         f"!variables.judged || variables.principal == '' || {persons.OTHER_REFUSAL} == '' && "
         f"!{persons.may_be(persons.USER, persons.OTHER)}",
         f"'onBehalfOf must be another person, but ' + ({persons.OTHER_REFUSAL} != '' ? {persons.OTHER_REFUSAL} : "
         "variables.principal + ' may be yourself: remove it to decide in your own name')",
+        "Invalid",
     )
     yield Check(
         "!variables.judged || variables.principal == '' || variables.stack == "
         f"'{ROOT_TOKEN}' || !variables.user.startsWith('system:serviceaccount:' + variables.stack + ':')",
         "'this relay account is in namespace ' + variables.stack + ', where everybody with edit access could use "
         "it: use a service account in a separate namespace'",
-        "Forbidden",
     )
     yield Check(
         "!variables.approves || variables.principal == '' || variables.principal != variables.creator && "
         "variables.principal != variables.requester && !(variables.principal in variables.editors)",
         "'four eyes: ' + variables.principal + ' created, requested or edited this object, so nobody can "
         f"{row.action_text} on their behalf'",
-        "Forbidden",
     )
     yield _same_person(
         "variables.principal",
@@ -679,13 +689,11 @@ def _is_a_person(row: PeopleList) -> Iterator[Check]:
             "!variables.judged || !variables.serviceAccount"
             + (" || variables.principal != ''" if row.deputies else ""),
             f"'service accounts cannot {row.action_text}: a person must do this'",
-            "Forbidden",
         )
     if row.waiver:
         yield Check(
             "!variables.judged || !variables.waives || !variables.serviceAccount",
             "'service accounts cannot waive evidence: a person must do this'",
-            "Forbidden",
         )
     if row.waiver or not row.service_accounts:
         exempt = ""
@@ -696,7 +704,6 @@ def _is_a_person(row: PeopleList) -> Iterator[Check]:
         yield Check(
             f"!variables.judged{exempt} || variables.serviceAccount || {persons.USER_REFUSAL} == ''",
             f"'only a person can {_action_text(row)}, and ' + {persons.USER_REFUSAL}",
-            "Forbidden",
         )
 
 
@@ -708,14 +715,13 @@ def _has_permission(row: PeopleList) -> Iterator[Check]:
         f"'you cannot {action_text} as \\'' + variables.role + '\\'' + (variables.principal == '' ? '' : ' for ' + "
         f"variables.principal) + ': ask for the permission ' + variables.verb + ' on {resource}/' + variables.role + "
         "' in namespace ' + variables.stack",
-        "Forbidden",
     )
     wildcard = (
         f"'you have the permission ' + variables.verb + ' on {resource}/' + variables.role + ' only through a "
         "wildcard, as cluster administrators do: it must be granted by name'"
     )
-    yield Check(f"!variables.judged || !{_check_permission(_resource(row), literal(CANARY))}", wildcard, "Forbidden")
-    yield Check(f"!variables.judged || !{_check_permission(literal(CANARY), 'variables.verb')}", wildcard, "Forbidden")
+    yield Check(f"!variables.judged || !{_check_permission(_resource(row), literal(CANARY))}", wildcard)
+    yield Check(f"!variables.judged || !{_check_permission(literal(CANARY), 'variables.verb')}", wildcard)
 
 
 def _author_is_known(row: PeopleList) -> Iterator[Check]:
@@ -724,7 +730,6 @@ def _author_is_known(row: PeopleList) -> Iterator[Check]:
             "!variables.approves || variables.creator != ''",
             f"'the creator of this object is unknown because annotation {CREATOR_ANNOTATION} is missing: create the "
             "object again'",
-            "Forbidden",
         )
     if row.needs_submission:
         yield Check(
@@ -732,6 +737,7 @@ def _author_is_known(row: PeopleList) -> Iterator[Check]:
             "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)",
             "'this object was created by automation, so a person must submit it first: lockflight -n ' + "
             "variables.stack + ' change submit ' + variables.name",
+            "Invalid",
         )
         yield Check(
             "!variables.approves || variables.creator == '' || variables.creator.startsWith('system:serviceaccount:') "
@@ -739,6 +745,7 @@ def _author_is_known(row: PeopleList) -> Iterator[Check]:
             "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)",
             "'the creator ' + variables.creator + ' is not known to be one person, so a person must submit this change "
             "first: lockflight -n ' + variables.stack + ' change submit ' + variables.name",
+            "Invalid",
         )
 
 
@@ -752,7 +759,6 @@ def _is_independent(row: PeopleList) -> Iterator[Check]:
             f"!(variables.user in variables.editors){excluded}",
             f"'four eyes: ' + variables.user + ' {excluded_people} or edited this object and cannot "
             f"{action_text}{object_text}: ask somebody else'",
-            "Forbidden",
         )
         yield _same_person("variables.user", "variables.userIsBarredAs", f"you cannot {action_text}{object_text}")
     if row.deputies:
@@ -762,14 +768,12 @@ def _is_independent(row: PeopleList) -> Iterator[Check]:
             "!variables.approves || !variables.releases",
             "'you can create releases or promotions in ' + variables.stack + ', so you cannot approve the rules for "
             "them: ask somebody else'",
-            "Forbidden",
         )
     if row.independent:
         yield Check(
             "!variables.approves || !variables.byFunction || !variables.releases",
             "'you can create releases or promotions in ' + variables.stack + ', so you cannot approve there "
             f"(namespace label {INDEPENDENCE_LABEL}=Function): ask somebody else'",
-            "Forbidden",
         )
 
 
@@ -794,6 +798,7 @@ def _has_room(row: PeopleList) -> Iterator[Check]:
             f"!variables.judged || variables.heard || size(variables.new) + {row.reserved} <= {row.max_entries}",
             f"'status.{row.field} has ' + string(size(variables.old)) + ' of {row.max_entries} entries, and the rest "
             f"is reserved for rejections and withdrawals: {advice}'",
+            "Invalid",
         )
     group_bytes = " + ".join(_group_bytes(other) for other in LISTS if other.plural == row.plural)
     yield Check(
@@ -801,6 +806,7 @@ def _has_room(row: PeopleList) -> Iterator[Check]:
         "'this object has no room for another entry with ' + string(size(variables.groups)) + ' groups, and the rest "
         f"is reserved for rejections and withdrawals: {advice}, or have "
         "your identity provider send only the groups that the cluster uses'",
+        "Invalid",
     )
     # The digest of a rule also changes without an edit: with its upstream environments and the values identities.
     same_plan = " && e.?planDigest == variables.entry.?planDigest" if row.never_by_developers else ""
@@ -809,6 +815,7 @@ def _has_room(row: PeopleList) -> Iterator[Check]:
         f"e.?generation.orValue(0) == variables.generation{same_plan})) <= {limit}"
         + (f" || {row.beyond_limit}" if row.beyond_limit else ""),
         f"'you have reached the limit of ' + string({limit}) + ' entries for this generation'",
+        "Invalid",
     )
 
 
@@ -821,20 +828,22 @@ def _binding(row: PeopleList) -> Iterator[Check]:
     if row.plan:
         yield from _plan(row)
     if row.open:
-        yield Check(f"!variables.judged || ({row.open})", row.closed_message)
+        yield Check(f"!variables.judged || ({row.open})", row.closed_message, "Invalid")
     if row.replaces_failure:
         yield row.replaces_failure
     for key in row.statements:
         text = f"string(variables.entry.?{key}.orValue('')).trim()"
         yield Check(
-            f"!variables.judged || !({text} in [{', '.join(map(literal, PLACEHOLDERS))}])"
+            f"!variables.judged || !({text} in {literals(PLACEHOLDERS)})"
             + (f" || {row.says_no}" if row.says_no else ""),
             f"'{key}: ' + {text} + ' {UNREPLACED}'",
+            "Invalid",
         )
     if row.required_phase:
         yield Check(
             f"!variables.approves || variables.was.?phase.orValue('') == {literal(row.required_phase)}",
             f"'this object is ' + variables.was.?phase.orValue('not processed yet') + ': {row.phase_advice}'",
+            "Invalid",
         )
     yield Check(
         "!variables.judged || variables.entry.?generation.orValue(0) == variables.generation"
@@ -843,17 +852,16 @@ def _binding(row: PeopleList) -> Iterator[Check]:
             "'your decision is for generation ' + string(variables.entry.?generation.orValue(0)) + ', but the current "
             "one is ' + string(variables.generation) + ': review the object again'"
         ),
+        "Invalid",
     )
     yield Check(
         "!variables.judged || variables.entry.?by.orValue('') == variables.user",
         "'by must be your own user name, ' + variables.user + ', not ' + "
         "(has(variables.entry.by) ? string(variables.entry.by) : '(absent): ' + variables.unstamped)",
-        "Forbidden",
     )
     yield Check(
         "!variables.judged || variables.entry.?groups.orValue([]) == variables.groups",
         "'groups must be the groups you authenticated with: see kubectl auth whoami'",
-        "Forbidden",
     )
 
 
@@ -863,6 +871,7 @@ def _plan(row: PeopleList) -> Iterator[Check]:
             "!variables.judged || variables.plan != ''",
             f"'the charts are not resolved yet, so you cannot {row.action_text}: wait for status.digest: kubectl -n "
             f"' + variables.stack + ' get {row.short_name} ' + variables.name",
+            "Invalid",
         )
         yield Check(
             f"!variables.judged || variables.entry.?{row.digest_key}.orValue('') == variables.plan",
@@ -870,6 +879,7 @@ def _plan(row: PeopleList) -> Iterator[Check]:
                 f"'your entry is for release digest ' + variables.entry.?{row.digest_key}.orValue('(none)') + ', but "
                 "the digest of this release is ' + variables.plan + ': attest only what was tested'"
             ),
+            "Invalid",
         )
         return
     is_planned = "variables.plan != '' && variables.was.?observedGeneration.orValue(0) == variables.generation"
@@ -882,6 +892,7 @@ def _plan(row: PeopleList) -> Iterator[Check]:
         f"!variables.judged || {is_planned}",
         "'there is no plan yet for generation ' + string(variables.generation) + ', so you cannot "
         f"{row.action_text}: wait for it: kubectl -n ' + variables.stack + ' get {row.short_name} ' + variables.name",
+        "Invalid",
     )
     if row.is_versioned:
         yield from _names_version(row)
@@ -891,6 +902,7 @@ def _plan(row: PeopleList) -> Iterator[Check]:
             "'your decision is for plan ' + variables.entry.?planDigest.orValue('(none)') + ', but the current "
             "one is ' + variables.plan + ': review the plan again'"
         ),
+        "Invalid",
     )
 
 
@@ -911,6 +923,7 @@ def _names_version(row: PeopleList) -> Iterator[Check]:
             f"variables.verb != 'relay' || {is_named}",
             '\'a relay must name the plan that was decided on: add "generation" and "planDigest" with the values that '
             "metadata.generation and status.planDigest had when ' + variables.principal + ' decided'",
+            "Invalid",
         )
     yield Check(
         f"variables.verb == 'relay' || {is_named}",
@@ -920,6 +933,7 @@ def _names_version(row: PeopleList) -> Iterator[Check]:
             '\',"planDigest":"\' + variables.plan + \'" to the entry. The full command is in status.howToApprove: '
             f"kubectl -n ' + variables.stack + ' get {row.short_name} ' + variables.name + ' -o yaml'"
         ),
+        "Invalid",
     )
 
 
@@ -951,8 +965,8 @@ def _stamp(row: PeopleList) -> str:
     )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File names and objects, for each list: the stamp, and the policy that verifies it."""
+def policies() -> Iterator[Policy]:
+    """For each list: the stamp, and the policy that verifies it."""
     for row in LISTS:
         resources = [f"{row.plural}/status"]
         # Most status updates do not touch the list. The policy of a kind's first list also keeps everybody
@@ -963,26 +977,20 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         first = next(other for other in LISTS if other.plural == row.plural) is row
         match = replace(touched, condition=f"{USER} != {literal(OPERATOR)} || {changed}") if first else touched
         variables = _variables(row)
-        yield (
+        yield mutating(
             row.stamp,
-            mutating(
-                row.stamp,
-                f"Records who added an entry to status.{row.field} of {row.plural}, and the version it is bound to.",
-                touched,
-                variables,
-                _stamp(row),
-                # If another policy or a webhook changes the stamp, the validating policy refuses the request.
-                reinvoked=False,
-            ),
+            f"Records who added an entry to status.{row.field} of {row.plural}, and the version it is bound to.",
+            touched,
+            variables,
+            _stamp(row),
+            # If another policy or a webhook changes the stamp, the validating policy refuses the request.
+            reinvoked=False,
         )
-        yield (
+        yield validating(
             f"people-{row.plural}-{row.field.lower()}",
-            validating(
-                f"people-{row.plural}-{row.field.lower()}",
-                f"Who can append what to status.{row.field} of {row.plural}. Only the operator can write the rest of "
-                "status.",
-                match,
-                variables,
-                [*_shape(row), *_person(row), *_binding(row)],
-            ),
+            f"Who can append what to status.{row.field} of {row.plural}. Only the operator can write the rest of "
+            "status.",
+            match,
+            variables,
+            [*_shape(row), *_person(row), *_binding(row)],
         )

@@ -10,10 +10,9 @@ other state that a policy can read. For an Application in a central Argo CD or i
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from lockflight.admission.accounts import TOOL_ACCOUNT, USER
-from lockflight.admission.manifest import Check, Match, has_permission, literal, validating
+from lockflight.admission.manifest import Check, Match, Policy, has_permission, literal, literals, validating
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import CONSENT_ANNOTATION, NOT_PINNED, PIN_ANNOTATION, TARGET_CLUSTER_LABEL, TARGET_LABEL
 from lockflight.policy.plans.model import pin_user
@@ -27,10 +26,6 @@ _OTHER_FLUX_GROUPS = ("helm.toolkit.fluxcd.io", "fluxcd.controlplane.io")
 
 _PIN_USER = pin_user("")
 _DIGEST = literal("^sha256:[0-9a-f]{64}$")
-
-
-def _list(texts: Sequence[str]) -> str:
-    return f"[{', '.join(map(literal, texts))}]"
 
 
 def _metadata(obj: str, field: str, key: str, default: str = "") -> str:
@@ -70,7 +65,7 @@ def _may_deploy_to(target: str, spec: str) -> str:
 def _other_fields(fields: str, allowed: Sequence[str]) -> str:
     """CEL: the keys of the map ``fields`` that are neither allowed nor empty."""
     empty = "[dyn(false), dyn(''), dyn([]), dyn({})]"
-    return f"{fields}.filter(k, !(k in {_list(allowed)}) && !({fields}[k] in {empty}))"
+    return f"{fields}.filter(k, !(k in {literals(allowed)}) && !({fields}[k] in {empty}))"
 
 
 def _other_spec_fields(allowed: Sequence[str]) -> str:
@@ -166,43 +161,37 @@ _PINS = (
         f"variables.user == {literal(_PIN_USER)} + variables.oldTarget",
         f"variables.user + ' can only pin objects whose label {TARGET_LABEL} names its target namespace, and not ' + "
         "variables.it",
-        "Forbidden",
     ),
     Check(
         # Otherwise, a compromised operator could deploy anything with the rights of the tool itself.
         "!variables.lockflight || variables.deleting || variables.pinned || variables.inert",
         "variables.user + ' cannot change what ' + variables.it + ' deploys without pinning it'",
-        "Forbidden",
     ),
     Check(
         "variables.lockflight || !variables.pinned || variables.pin == variables.oldPin",
         f"'only Lockflight can set annotation {PIN_ANNOTATION}: remove it from the manifest of ' + variables.it",
-        "Forbidden",
     ),
     Check(
         "variables.lockflight || variables.deleting || !variables.wasPinned || "
         "(variables.pinned ? variables.sameConsent : !variables.inUse)",
         f"variables.it + ' is pinned, so it keeps label {TARGET_LABEL} and annotations {CONSENT_ANNOTATION} and "
         f"{PIN_ANNOTATION}: ' + {_advice_for_set(_KEEPS_PIN, _RELEASE)}",
-        "Forbidden",
     ),
     Check(
         "!variables.deleting || !variables.inUse",
         "variables.it + ' deploys to ' + variables.oldTarget + ', so it cannot be deleted: ' + "
         + _advice_for_set(literal(f"{KEEPS_APPLICATIONS}, or {_RELEASE}"), _RELEASE),
-        "Forbidden",
     ),
     Check(
         "!variables.deleting || !variables.wasPinned || !variables.prunes || variables.inUse",
         "'deleting ' + variables.it + ' would delete what runs in ' + variables.oldTarget + '. Run this first: ' + "
         "variables.patch + (variables.kind == 'Application' ? '\\'{\"metadata\":{\"finalizers\":null}}\\'' : "
         "'\\'{\"spec\":{\"suspend\":true}}\\'')",
-        "Forbidden",
     ),
 )
 
 
-def _pins() -> list[dict[str, Any]]:
+def _pins() -> Policy:
     return validating(
         "pins",
         "Only Lockflight can pin an object of Argo CD or Flux. A pinned object cannot be released or deleted while "
@@ -224,7 +213,6 @@ def _only_allowed_fields(kind: str) -> Check:
         f"!variables.pinned || variables.kind != '{kind}' || size(variables.other{kind}Fields) == 0",
         f"'a pinned {kind} applies its artifact unchanged: remove ' + variables.other{kind}Fields.join(', ') + "
         "' from ' + variables.name + ', and put such changes into a release'",
-        "Forbidden",
     )
 
 
@@ -236,7 +224,6 @@ def _ignore_rules(kind: str, field: str) -> Check:
         "variables.platform",
         f"'spec.{field} keeps fields in ' + variables.target + ' from being corrected: to add to it, ask for the "
         "permission bind on targetnamespaces/' + variables.target",
-        "Forbidden",
     )
 
 
@@ -275,7 +262,7 @@ _SYNC_OPTIONS = (
 
 
 def _other_options(options: str) -> str:
-    return f"{options}.filter(o, !(o.split('=')[0] in {_list(_SYNC_OPTIONS)}) && !o.endsWith('=false'))"
+    return f"{options}.filter(o, !(o.split('=')[0] in {literals(_SYNC_OPTIONS)}) && !o.endsWith('=false'))"
 
 
 def _address(source: str) -> str:
@@ -341,7 +328,6 @@ _ARGO_CD_CHECKS = (
         "variables.pinned || !has(object.operation)",
         "variables.it + ' is in project ' + variables.spec.project + ', where nothing is synced that Lockflight has "
         f"not pinned: {_PROMOTE}'",
-        "Forbidden",
     ),
     Check(
         "!variables.pinned || variables.source.?path.orValue('') in ['.', './'] && "
@@ -350,7 +336,6 @@ _ARGO_CD_CHECKS = (
         f"variables.address == {_address('variables.oldSpec.?source')})",
         f"'Lockflight has pinned spec.source of ' + variables.it + ': {_PROMOTE}. If Git delivers the Application, ' + "
         + _advice_for_set(_KEEPS_PIN, "leave spec.source to Lockflight"),
-        "Forbidden",
     ),
     Check(
         "!variables.pinned || variables.cluster == '' || variables.spec.?project.orValue('') == variables.account && "
@@ -360,7 +345,6 @@ _ARGO_CD_CHECKS = (
         "variables.it + ' must have project ' + variables.account + ', and keep its destination: namespace ' + "
         "variables.targetNamespace + ' in what spec.deployer.destination in the values of the chart lockflight-stack "
         "names for cluster ' + variables.cluster",
-        "Forbidden",
     ),
     Check(
         "!variables.pinned || variables.cluster != '' || variables.spec.?project.orValue('') == variables.account && "
@@ -369,7 +353,6 @@ _ARGO_CD_CHECKS = (
         "[['https://kubernetes.default.svc', ''], ['', 'in-cluster']]",
         "variables.it + ' must have project ' + variables.account + ', and its destination must be namespace ' + "
         "variables.target + ' on server https://kubernetes.default.svc'",
-        "Forbidden",
     ),
     _only_allowed_fields("Application"),
     _ignore_rules("Application", "ignoreDifferences"),
@@ -378,26 +361,23 @@ _ARGO_CD_CHECKS = (
         f"size({_other_fields('s', _SYNC_FIELDS)}) == 0 && {_syncs_only('[variables.address]', '[variables.digest]')})",
         "variables.it + ' can only be synced to its pinned revision ' + variables.digest + ', without other sources, "
         f"local manifests, force, or replace: {_PROMOTE}'",
-        "Forbidden",
     ),
     Check(
         "!variables.pinned || variables.recorded.all(s, "
         f"{_syncs_only('variables.admittedSources', 'variables.admittedRevisions')})",
         "'status.operationState of ' + variables.it + ' describes a sync that was never requested, which Argo CD "
         "would resume: remove status from the manifest'",
-        "Forbidden",
     ),
     Check(
         f"variables.accounts.all(a, variables.name.startsWith({literal(TOOL_ACCOUNT)}) ? "
         f"a.matches(variables.ownAccount) : !a.contains({literal(TOOL_ACCOUNT)}))",
         f"'a service account {TOOL_ACCOUNT}… belongs to the AppProject of the same name, which has no other: change "
         "spec.destinationServiceAccounts of ' + variables.it",
-        "Forbidden",
     ),
 )
 
 
-def _argo_cd() -> list[dict[str, Any]]:
+def _argo_cd() -> Policy:
     return validating(
         "argocd",
         "Argo CD uses the account of a target namespace only to sync what Lockflight has pinned.",
@@ -446,13 +426,11 @@ _FLUX_CHECKS = (
         "!variables.kustomization || variables.pinned || variables.spec.?suspend.orValue(false)",
         "variables.it + ' cannot apply as ' + variables.spec.serviceAccountName + ' before Lockflight has pinned it: "
         "remove spec.serviceAccountName, which the first promotion sets'",
-        "Forbidden",
     ),
     Check(
         "variables.kustomization || variables.repository || !variables.hasAccount",
         "'service account ' + variables.spec.serviceAccountName + ' is only for Kustomizations that Lockflight pins: "
         "give ' + variables.it + ' another one'",
-        "Forbidden",
     ),
     Check(
         f"!variables.repository || !variables.pinned || variables.digest.matches({_DIGEST}) && "
@@ -461,7 +439,6 @@ _FLUX_CHECKS = (
         "variables.spec.?url.orValue('') == variables.oldSpec.?url.orValue(''))",
         f"'Lockflight has pinned spec.url and spec.ref of ' + variables.it + ': {_PROMOTE}. If Git delivers the "
         "OCIRepository, remove spec.ref there'",
-        "Forbidden",
     ),
     Check(
         "!variables.kustomization || !variables.pinned || "
@@ -473,7 +450,6 @@ _FLUX_CHECKS = (
         "variables.spec.?targetNamespace.orValue('') in ['', variables.target]",
         "variables.it + ' must apply path ./ of OCIRepository ' + variables.name + ' as service account ' + "
         "variables.account + ', with no targetNamespace other than ' + variables.target",
-        "Forbidden",
     ),
     _only_allowed_fields("Kustomization"),
     _only_allowed_fields("OCIRepository"),
@@ -483,12 +459,11 @@ _FLUX_CHECKS = (
         "!variables.pinned || request.?subResource.orValue('') != 'status' || "
         "variables.user.startsWith('system:serviceaccount:') && request.userInfo.?uid.orValue('') != ''",
         "'only the controllers of Flux can write the status of ' + variables.it + ', which is pinned'",
-        "Forbidden",
     ),
 )
 
 
-def _flux() -> list[dict[str, Any]]:
+def _flux() -> Policy:
     kinds = ["kustomizations", "ocirepositories"]
     return validating(
         "flux",
@@ -508,8 +483,8 @@ def _flux() -> list[dict[str, Any]]:
     )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield "pins", _pins()
-    yield "argocd", _argo_cd()
-    yield "flux", _flux()
+def policies() -> Iterator[Policy]:
+    """The policies for pins, and for the objects of Argo CD and Flux."""
+    yield _pins()
+    yield _argo_cd()
+    yield _flux()

@@ -5,13 +5,22 @@ only ``movedTrains``, because ``govern`` would also give release managers its fr
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from lockflight.admission import authors, persons
 from lockflight.admission.accounts import CLEANS_UP, USER
 from lockflight.admission.connector import DELETES_IMPORTED_FREEZE
 from lockflight.admission.guard import annotation_lines, malformed
-from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
+from lockflight.admission.manifest import (
+    OPERATOR,
+    Check,
+    Match,
+    Policy,
+    has_permission,
+    literal,
+    literals,
+    mutating,
+    validating,
+)
 from lockflight.admission.on_call import GOES_BACK_OR_IS_URGENT, may_in_stack
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
@@ -42,7 +51,7 @@ _RULE_OBJECTS = (
 )
 
 
-def _status() -> list[dict[str, Any]]:
+def _status() -> Policy:
     return validating(
         "status",
         "Only the operator can write a status without a list for people.",
@@ -52,13 +61,12 @@ def _status() -> list[dict[str, Any]]:
             Check(
                 f"variables.user == {literal(OPERATOR)} || object.?status == oldObject.?status",
                 "'only the operator can write this status'",
-                "Forbidden",
             )
         ],
     )
 
 
-def _in_use() -> list[dict[str, Any]]:
+def _in_use() -> Policy:
     return validating(
         "in-use",
         "Objects that are in use cannot be deleted.",
@@ -81,13 +89,11 @@ def _in_use() -> list[dict[str, Any]]:
                 "'this release runs somewhere or is being promoted: promote another one first; to keep it from going "
                 "further, hold it: ' + variables.kubectl + 'lfrel ' + variables.name + "
                 '\' --type=merge -p \\\'{"spec":{"hold":{"reason":"…"}}}\\\'\'',
-                "Forbidden",
             ),
             Check(
                 "variables.collector || oldObject.?status.?neededBecause.orValue('') == ''",
                 "'this release is still needed, because ' + oldObject.status.neededBecause + ': delete it once "
                 "status.neededBecause is gone'",
-                "Forbidden",
             ),
         ],
     )
@@ -108,7 +114,7 @@ def _edits_only(field: str) -> str:
     )
 
 
-def _rule_objects() -> list[dict[str, Any]]:
+def _rule_objects() -> Policy:
     permission = "variables.resource + '/' + variables.name + ' in namespace ' + variables.stack"
     return validating(
         "rule-objects",
@@ -166,13 +172,12 @@ def _rule_objects() -> list[dict[str, Any]]:
                 + permission
                 + " + (variables.freeze ? '. To end a freeze early, use lockflight -n ' + variables.stack + "
                 "' freeze lift ' + variables.name + ' --reason WHY' : '')",
-                "Forbidden",
             )
         ],
     )
 
 
-def _freeze_place() -> list[dict[str, Any]]:
+def _freeze_place() -> Policy:
     """Refuse a new freeze in the two kinds of namespace where it ends up by mistake, and has no effect.
 
     Stored ones can still be lifted, deleted, and restored. The API server cannot see Environments, and a stack need not
@@ -194,17 +199,19 @@ def _freeze_place() -> list[dict[str, Any]]:
                 "variables.isAllowed || !variables.isTarget",
                 "'namespace ' + variables.place + ' is a target of stack ' + variables.stack + ', and a freeze stops "
                 "nothing there: create it in namespace ' + variables.stack",
+                "Invalid",
             ),
             Check(
                 "variables.isAllowed || variables.isTarget || variables.place != 'default'",
                 "'namespace default is no stack, and a freeze stops nothing there: set metadata.namespace to its "
                 f"stack, or to {ROOT_TOKEN} for all stacks. If default is a stack, label it {STACK_LABEL}=default'",
+                "Invalid",
             ),
         ],
     )
 
 
-def _namespaces() -> list[dict[str, Any]]:
+def _namespaces() -> Policy:
     def marks(namespace: str) -> str:
         """Lockflight labels and annotations, except those with policies of their own. Includes a marker for the
         operator's namespace."""
@@ -237,19 +244,19 @@ def _namespaces() -> list[dict[str, Any]]:
                 f"'labels and annotations {GROUP}/… bind namespace ' + variables.name + ' to a stack and define who "
                 "can write there: to change them or delete the namespace, ask for the permission bind on "
                 "targetnamespaces/' + variables.name",
-                "Forbidden",
             ),
             Check(
                 "sets.equivalent(variables.was, variables.becomes) || size(variables.malformed) == 0",
                 f"'annotation {GUARD_WRITERS_ANNOTATION} has a malformed line \\'' + variables.malformed[0] + '\\': "
                 "use subject, operations and resources separated by single spaces, such as \\'group:sre "
                 "restart,scale deployments.apps\\'. Groups of all users or administrators are not allowed'",
+                "Invalid",
             ),
         ],
     )
 
 
-def _promoters() -> list[dict[str, Any]]:
+def _promoters() -> Policy:
     """Limit who may promote to the environments that the stack's namespace names; elsewhere, RBAC is enough."""
     promoters = f"namespaceObject.metadata.?annotations[?{literal(PROMOTERS_ANNOTATION)}].orValue('')"
     return validating(
@@ -278,18 +285,16 @@ def _promoters() -> list[dict[str, Any]]:
                 + f" || variables.creating && {GOES_BACK_OR_IS_URGENT} && variables.isOnCall",
                 "'you cannot promote to ' + variables.environment + ': ask for the permission promote on '"
                 " + 'environments/' + variables.environment + ' in namespace ' + variables.stack",
-                "Forbidden",
             ),
             Check(
                 "variables.operator || !variables.creating || !has(object.spec.follows)",
                 "'only the operator can set spec.follows: remove it'",
-                "Forbidden",
             ),
         ],
     )
 
 
-def _changes() -> list[dict[str, Any]]:
+def _changes() -> Policy:
     return validating(
         "changes",
         "Only the operator can create records of unauthorized modifications.",
@@ -299,7 +304,6 @@ def _changes() -> list[dict[str, Any]]:
             Check(
                 f"variables.operator || !has(object.spec.{name})",
                 f"'only the operator can set spec.{name}: remove it'",
-                "Forbidden",
             )
             for name in UNAUTHORIZED_FIELDS
         ],
@@ -322,7 +326,7 @@ def _placeholders_in(spec: str) -> str:
     )
 
 
-def _placeholders() -> list[dict[str, Any]]:
+def _placeholders() -> Policy:
     """Refuse new texts that are still a placeholder from a suggested command, such as WHY.
 
     A stored one may stay, so that its object can still be edited. A new release is not checked, because it may come
@@ -337,119 +341,96 @@ def _placeholders() -> list[dict[str, Any]]:
             condition=f"{USER} != {literal(OPERATOR)} && !(request.kind.kind == 'Release' && oldObject == null)",
         ),
         {
-            "words": f"[{', '.join(map(literal, PLACEHOLDERS))}]",
+            "words": literals(PLACEHOLDERS),
             "spec": "dyn(object).?spec.orValue({})",
             "before": "oldObject == null ? dyn({}) : dyn(oldObject).spec",
             "stored": _placeholders_in("variables.before"),
             "added": f"{_placeholders_in('variables.spec')}.filter(e, !(e in variables.stored))",
         },
-        [Check("size(variables.added) == 0", f"'spec.' + variables.added[0] + ' {UNREPLACED}'")],
+        [Check("size(variables.added) == 0", f"'spec.' + variables.added[0] + ' {UNREPLACED}'", "Invalid")],
     )
 
 
-def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-    yield "changes", _changes()
-    yield "freeze-place", _freeze_place()
-    yield "placeholders", _placeholders()
-    yield "promoters", _promoters()
-    yield "status", _status()
-    yield "in-use", _in_use()
-    yield "rule-objects", _rule_objects()
-    yield "namespaces", _namespaces()
-
-
-def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
+def _governance() -> Policy:
     status = "oldObject.?status.orValue({})"
-    yield (
+    return validating(
         "governance",
-        validating(
-            "governance",
-            "Rules under governance can only be lifted or removed with approvals.",
-            Match(["environments", "freezewindows", "releasecalendars"], ["DELETE"]),
-            {
-                "collector": CLEANS_UP,
-                "freeze": "request.resource.resource == 'freezewindows'",
-                "calendar": "request.resource.resource == 'releasecalendars'",
-                "status": status,
-                "governed": "has(variables.status.governance)",
-                # Approvals put governance in force a moment before the operator writes it to the status.
-                "approved": (
-                    f"request.namespace == '{ROOT_TOKEN}' && oldObject.?spec.?governance.orValue(null) != null && "
-                    "variables.status.?approvals.orValue(null) != null && size(variables.status.approvals) > 0"
-                ),
-                "name": "oldObject.metadata.name",
-                # The freeze has ended or was lifted, and its current version is approved.
-                "over": (
-                    "variables.status.?phase.orValue('') in ['Ended', 'Lifted'] && "
-                    "variables.status.?conditions.orValue([]).exists(c, c.type == 'Approved' && c.status == 'True' && "
-                    "c.?observedGeneration.orValue(0) == oldObject.metadata.generation)"
-                ),
-            },
-            [
-                Check(
-                    "variables.collector || variables.freeze || variables.calendar || "
-                    "!(variables.governed || variables.approved)",
-                    "'baseline ' + variables.name + ' requires approvals: remove spec.governance, get that edit "
-                    "approved, then delete the baseline'",
-                    "Forbidden",
-                ),
-                Check(
-                    "variables.collector || !variables.freeze || !variables.governed || variables.over || "
-                    + DELETES_IMPORTED_FREEZE,
-                    "'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + "
-                    "request.namespace + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then "
-                    "delete it'",
-                    "Forbidden",
-                ),
-                Check(
-                    "variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)",
-                    "'approved environments follow calendar ' + variables.name + ', or get its critical dates: change "
-                    "their spec.calendarRef or remove those dates, get that edit approved, then delete the calendar'",
-                    "Forbidden",
-                ),
-            ],
-        ),
+        "Rules under governance can only be lifted or removed with approvals.",
+        Match(["environments", "freezewindows", "releasecalendars"], ["DELETE"]),
+        {
+            "collector": CLEANS_UP,
+            "freeze": "request.resource.resource == 'freezewindows'",
+            "calendar": "request.resource.resource == 'releasecalendars'",
+            "status": status,
+            "governed": "has(variables.status.governance)",
+            # Approvals put governance in force a moment before the operator writes it to the status.
+            "approved": (
+                f"request.namespace == '{ROOT_TOKEN}' && oldObject.?spec.?governance.orValue(null) != null && "
+                "variables.status.?approvals.orValue(null) != null && size(variables.status.approvals) > 0"
+            ),
+            "name": "oldObject.metadata.name",
+            # The freeze has ended or was lifted, and its current version is approved.
+            "over": (
+                "variables.status.?phase.orValue('') in ['Ended', 'Lifted'] && "
+                "variables.status.?conditions.orValue([]).exists(c, c.type == 'Approved' && c.status == 'True' && "
+                "c.?observedGeneration.orValue(0) == oldObject.metadata.generation)"
+            ),
+        },
+        [
+            Check(
+                "variables.collector || variables.freeze || variables.calendar || "
+                "!(variables.governed || variables.approved)",
+                "'baseline ' + variables.name + ' requires approvals: remove spec.governance, get that edit "
+                "approved, then delete the baseline'",
+            ),
+            Check(
+                "variables.collector || !variables.freeze || !variables.governed || variables.over || "
+                + DELETES_IMPORTED_FREEZE,
+                "'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + "
+                "request.namespace + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then "
+                "delete it'",
+            ),
+            Check(
+                "variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)",
+                "'approved environments follow calendar ' + variables.name + ', or get its critical dates: change "
+                "their spec.calendarRef or remove those dates, get that edit approved, then delete the calendar'",
+            ),
+        ],
     )
 
 
 # Environments in use are retired instead of deleted, because deleting them would shorten the path to production.
 
 
-def environment_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects. status.inUse tells the policy what it cannot see: other objects."""
+def _environments() -> Policy:
+    """status.inUse tells the policy what it cannot see: other objects."""
     retire = (
         "'kubectl -n ' + variables.stack + ' patch lfenv ' + variables.name + "
         "' --type=merge -p \\'{\"spec\":{\"retired\":true}}\\''"
     )
-    yield (
+    return validating(
         "environments",
-        validating(
-            "environments",
-            "An Environment cannot be deleted while other environments or promotions refer to it.",
-            Match(["environments"], ["DELETE"]),
-            {
-                "stack": "request.?namespace.orValue('')",
-                "name": "oldObject.metadata.name",
-                "strict": f"oldObject.spec.tier in ['UAT', 'Production'] && variables.stack != '{ROOT_TOKEN}'",
-                # Without a status from the operator, environments in tiers UAT and Production cannot be deleted.
-                "inUse": "oldObject.?status.?inUse.orValue(variables.strict)",
-                "known": "has(oldObject.status) && has(oldObject.status.inUse)",
-                "usedBy": "oldObject.?status.?usedBy.orValue('')",
-                "goes": f"has(namespaceObject.metadata.deletionTimestamp) || {CLEANS_UP}",
-            },
-            [
-                Check(
-                    "variables.goes || !variables.inUse",
-                    "variables.known ? 'environment ' + variables.name + ' is in use: ' + variables.usedBy + '. To "
-                    f"stop new releases, retire it: ' + {retire} + '; delete it once status.inUse is false' : 'the "
-                    "operator has not determined yet whether environment ' + variables.name + ' is in use: try "
-                    "again in a moment. If status.inUse is still absent, check that the operator is running'",
-                    "Forbidden",
-                )
-            ],
-        ),
+        "An Environment cannot be deleted while other environments or promotions refer to it.",
+        Match(["environments"], ["DELETE"]),
+        {
+            "stack": "request.?namespace.orValue('')",
+            "name": "oldObject.metadata.name",
+            "strict": f"oldObject.spec.tier in ['UAT', 'Production'] && variables.stack != '{ROOT_TOKEN}'",
+            # Without a status from the operator, environments in tiers UAT and Production cannot be deleted.
+            "inUse": "oldObject.?status.?inUse.orValue(variables.strict)",
+            "known": "has(oldObject.status) && has(oldObject.status.inUse)",
+            "usedBy": "oldObject.?status.?usedBy.orValue('')",
+            "goes": f"has(namespaceObject.metadata.deletionTimestamp) || {CLEANS_UP}",
+        },
+        [
+            Check(
+                "variables.goes || !variables.inUse",
+                "variables.known ? 'environment ' + variables.name + ' is in use: ' + variables.usedBy + '. To "
+                f"stop new releases, retire it: ' + {retire} + '; delete it once status.inUse is false' : 'the "
+                "operator has not determined yet whether environment ' + variables.name + ' is in use: try "
+                "again in a moment. If status.inUse is still absent, check that the operator is running'",
+            )
+        ],
     )
 
 
@@ -468,20 +449,16 @@ def _secret_checks() -> Iterator[Check]:
             f"size(variables.secrets) <= {index} || {secrets}.name({secret}).check('get').allowed()",
             f"'valuesFrom refers to Secret ' + {secret} + ', which you cannot read: ask for the permission get "
             f"on secrets/' + {secret} + ' in namespace ' + variables.stack",
-            "Forbidden",
         )
     yield Check(
         f"size(variables.secrets) <= {_SOURCES} || {secrets}.check('get').allowed()",
         f"'valuesFrom has too many new entries with a Secret: add at most {_SOURCES} at a time, or ask for the "
         "permission get on all secrets in namespace ' + variables.stack",
-        "Forbidden",
     )
 
 
-def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects.
-
-    An entry is new unless the same list had it before, with the same key and path: another path could lead the value
+def _values_from() -> Policy:
+    """An entry is new unless the same list had it before, with the same key and path: another path could lead the value
     into an object that more people can read, and the list of another cluster leads it to that cluster. Among the
     shared files of values, the name of the Secret is enough, as in earlier versions.
     """
@@ -504,21 +481,18 @@ def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
 
     cluster = "?spec.?clusters[?c]"
     in_cluster = f"{added(f'{cluster}.?valuesFrom', is_same_key)}.join(',') + ',' + {of_applications(cluster)}"
-    yield (
+    return validating(
         "values-from",
-        validating(
-            "values-from",
-            "Adding a Secret to valuesFrom of an Environment requires the permission to read it.",
-            Match(["environments"], ["CREATE", "UPDATE"]),
-            {
-                "stack": "request.?namespace.orValue('')",
-                "shared": added("?spec.?valuesFrom", f"!has(s.targetPath) || {is_same_key}"),
-                "own": of_applications("?spec"),
-                "local": of_each("?spec.?clusters", "c", in_cluster),
-                "secrets": "variables.shared + (variables.own + ',' + variables.local).split(',').filter(n, n != '')",
-            },
-            list(_secret_checks()),
-        ),
+        "Adding a Secret to valuesFrom of an Environment requires the permission to read it.",
+        Match(["environments"], ["CREATE", "UPDATE"]),
+        {
+            "stack": "request.?namespace.orValue('')",
+            "shared": added("?spec.?valuesFrom", f"!has(s.targetPath) || {is_same_key}"),
+            "own": of_applications("?spec"),
+            "local": of_each("?spec.?clusters", "c", in_cluster),
+            "secrets": "variables.shared + (variables.own + ',' + variables.local).split(',').filter(n, n != '')",
+        },
+        list(_secret_checks()),
     )
 
 
@@ -536,29 +510,23 @@ def _cluster_checks() -> Iterator[Check]:
             f"size(variables.clusters) <= {index} || " + has_permission("use", "clusters", cluster, f"'{ROOT_TOKEN}'"),
             f"'spec.target names cluster ' + {cluster} + ', which you cannot use: ask the platform team for the "
             f"permission use on clusters.{GROUP}/' + {cluster} + ' in namespace {ROOT_TOKEN}'",
-            "Forbidden",
         )
 
 
-def cluster_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects."""
-
+def _target_cluster() -> Policy:
     def named(of: str) -> str:
         target = f"{of}.?spec.?target"
         return f"({target}.?cluster.hasValue() ? [{of}.spec.target.cluster] : []) + {target}.?clusters.orValue([])"
 
-    yield (
+    return validating(
         "target-cluster",
-        validating(
-            "target-cluster",
-            "Adding a cluster to an Environment requires the permission to use that cluster.",
-            Match(["environments"], ["CREATE", "UPDATE"]),
-            {
-                "known": f"request.operation == 'CREATE' ? [] : {named('oldObject')}",
-                "clusters": f"({named('object')}).filter(c, !(c in variables.known))",
-            },
-            list(_cluster_checks()),
-        ),
+        "Adding a cluster to an Environment requires the permission to use that cluster.",
+        Match(["environments"], ["CREATE", "UPDATE"]),
+        {
+            "known": f"request.operation == 'CREATE' ? [] : {named('oldObject')}",
+            "clusters": f"({named('object')}).filter(c, !(c in variables.known))",
+        },
+        list(_cluster_checks()),
     )
 
 
@@ -570,7 +538,7 @@ _ROLES = 4
 
 _DELEGATION_VARIABLES = {
     **authors.VARIABLES,
-    "user": "request.userInfo.?username.orValue('')",
+    "user": USER,
     "stack": "request.?namespace.orValue('')",
     "creator": f"variables.known[?{literal(CREATOR_ANNOTATION)}].orValue('')",
     "roles": "variables.creating ? object.spec.roles : []",
@@ -590,59 +558,69 @@ def _delegation_checks() -> Iterator[Check]:
     yield Check(
         "!variables.creating || object.spec.from == variables.user",
         "'spec.from must be your own user name, ' + variables.user + ', not ' + object.spec.from",
-        "Forbidden",
     )
     yield Check(
         "!variables.creating || !variables.user.startsWith('system:')",
         "'service accounts cannot delegate roles: a person must create the delegation'",
-        "Forbidden",
     )
     yield Check(
         f"!variables.creating || variables.user.startsWith('system:') || {persons.USER_REFUSAL} == ''",
         f"'only a person can delegate, and ' + {persons.USER_REFUSAL}",
-        "Forbidden",
     )
     yield Check(
         f"!variables.creating || {persons.OTHER_REFUSAL} == ''",
         f"'only a person can be a deputy, and ' + {persons.OTHER_REFUSAL}",
+        "Invalid",
     )
     yield Check(
         f"!variables.creating || !{persons.may_be(persons.USER, persons.OTHER)}",
         f"'the deputy ' + object.spec.to + ' may be yourself: choose a colleague. {persons.SEPARATE}'",
+        "Invalid",
     )
     for index in range(_ROLES):
         role = f"variables.roles[{index}]"
         yield Check(
             f"size(variables.roles) <= {index} || {_has_role_permission(index, 'approvalroles', 'approve')}",
             f"'you cannot approve as \\'' + {role} + '\\', so you cannot delegate this role'",
-            "Forbidden",
         )
         yield Check(
             f"size(variables.roles) <= {index} || !({_has_role_permission(index, 'approvalroles', CANARY)} || "
             f"{_has_role_permission(index, CANARY, 'approve')})",
             f"'you have the permission approve on approvalroles/' + {role} + ' only through a wildcard: it must be "
             "granted by name'",
-            "Forbidden",
         )
     yield authors.CHECK
     yield Check(
         "variables.creating || variables.collector || variables.user == variables.creator || "
         "!variables.deleting && object.?spec == oldObject.?spec",
         "'only ' + variables.creator + ' can revoke or delete this delegation'",
-        "Forbidden",
     )
 
 
-def delegation_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    """File name and objects: the stamp, and the policy that verifies it."""
+def _delegations() -> Iterator[Policy]:
+    """The stamp, and the policy that verifies it."""
     description = "Only people who have the roles can delegate them."
     stamped = Match(["delegations"], ["CREATE", "UPDATE"])
     judged = Match(["delegations"], ["CREATE", "UPDATE", "DELETE"])
     stamp_variables = {
         name: text for name, text in _DELEGATION_VARIABLES.items() if name not in ("roles", "collector", "stack")
     }
-    yield "stamp-delegations", mutating("stamp-delegations", description, stamped, stamp_variables, authors.STAMP)
-    yield (
-        "delegations",
-        validating("delegations", description, judged, _DELEGATION_VARIABLES, list(_delegation_checks())),
-    )
+    yield mutating("stamp-delegations", description, stamped, stamp_variables, authors.STAMP)
+    yield validating("delegations", description, judged, _DELEGATION_VARIABLES, list(_delegation_checks()))
+
+
+def policies() -> Iterator[Policy]:
+    """The policies that protect Lockflight's objects and the namespaces of stacks."""
+    yield _changes()
+    yield _freeze_place()
+    yield _placeholders()
+    yield _promoters()
+    yield _status()
+    yield _in_use()
+    yield _rule_objects()
+    yield _namespaces()
+    yield _governance()
+    yield _environments()
+    yield _values_from()
+    yield _target_cluster()
+    yield from _delegations()

@@ -5,7 +5,7 @@ The policies also exist as static files for the API server. ``installed`` gives 
 
 import json
 import subprocess
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from functools import cache
 from pathlib import Path
@@ -30,7 +30,7 @@ from lockflight.admission import (
     protection,
     webhook,
 )
-from lockflight.admission.manifest import OPERATOR, PREFIX, Check, Match, literal, mutating, validating
+from lockflight.admission.manifest import OPERATOR, PREFIX, Check, Match, Policy, literal, mutating, validating
 from lockflight.admission.writers import DEFAULT, KUBERNETES, PLATFORMS, Guard, resolve
 from lockflight.api.common import STATIC_DIGEST_ANNOTATION, STATIC_POLICY, STATIC_SUFFIX
 from lockflight.api.identities import NO_IDENTITIES, Identities
@@ -61,33 +61,26 @@ def dump(objects: list[dict[str, Any]]) -> str:
     return HEADER + text
 
 
-def _parts(guarding: Guard = DEFAULT) -> Iterator[tuple[str, list[dict[str, Any]]]]:
-    for source in (
-        people.policies,
-        authors.policies,
-        connector.policies,
-        protection.policies,
-        audit.policies,
-        audit.order_policies,
-        authors.creator_group_policies,
-        protection.delegation_policies,
-        deployer.policies,
-        protection.governance_policies,
-        protection.environment_policies,
-        protection.cluster_policies,
-        break_glass.guard_change_policies,
-        accounts.policies,
-        credentials.policies,
-        credentials.controller_account_policies,
-        deployer.probe_policies,
-        protection.values_from_policies,
-        null_values.policies,
-        pins.policies,
-        on_call.policies,
+def _parts(guarding: Guard = DEFAULT) -> Iterator[tuple[str, Policy]]:
+    """Each policy with the stem of its file. The webhooks have the order of the stamps."""
+    for policy in (
+        *people.policies(),
+        *authors.policies(),
+        *connector.policies(),
+        *audit.policies(),
+        *authors.creator_group_policies(),
+        *protection.policies(),
+        *deployer.policies(),
+        *break_glass.guard_change_policies(),
+        *accounts.policies(),
+        *credentials.policies(),
+        *null_values.policies(),
+        *pins.policies(),
+        *on_call.policies(),
+        *guard.policies(guarding),
+        *break_glass.policies(guarding),
     ):
-        yield from source()
-    yield from guard.policies(guarding)
-    yield from break_glass.policies(guarding)
+        yield policy[0]["metadata"]["name"].removeprefix(PREFIX), policy
 
 
 ON_TARGETS = frozenset(
@@ -162,7 +155,7 @@ def _render(helm: Path, chart: Path, release: str, *options: str) -> list[dict[s
     """The rendered objects of ``chart`` without Helm's labels. Raises CalledProcessError; errors go to stderr."""
     command = [str(helm), "template", release, str(chart), "--namespace", "lockflight-system", *options]
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True)
-    objects = [obj for obj in yaml.load_all(result.stdout, yaml.CSafeLoader) if obj]
+    objects = _objects(result.stdout)
     for obj in objects:
         for labels in _labels(obj):
             for key in _HELM_LABELS:
@@ -253,7 +246,7 @@ def installed(
     """
     generated = policies(Guard.model_validate_json(guard), root, identities)
     texts = [text for name, text in generated.items() if hub or name.removesuffix(".yaml") in ON_TARGETS]
-    return tuple(_objects(text.replace(OPERATOR, account) for text in texts))
+    return tuple(obj for text in texts for obj in _objects(text.replace(OPERATOR, account)))
 
 
 @cache
@@ -272,15 +265,14 @@ def earlier_target_policies(
     built_in = (PROFILES[name].with_fields(writers=(Writers(lines=lines[name]),)) for name in chosen)
     released = guarding.model_copy(update={"platforms": (), "profiles": (*built_in, *guarding.profiles)})
     text = resolve(path.read_text(encoding="utf-8"), released, root).replace(OPERATOR, account)
-    objects = tuple(_objects([text]))
+    objects = _objects(text)
     names = {obj["metadata"]["name"] for obj in objects}
     bindings = (obj for obj in installed(account, guard, root, hub=False) if "matchResources" in obj["spec"])
     return (*objects, *(binding for binding in bindings if binding["spec"]["policyName"] in names))
 
 
-def _objects(texts: Iterable[str]) -> Iterable[Mapping[str, Any]]:
-    for text in texts:
-        yield from (obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj)
+def _objects(text: str) -> list[dict[str, Any]]:
+    return [obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj]
 
 
 FOLDER = "/etc/kubernetes/lockflight"
@@ -305,7 +297,7 @@ def static_files(
     """Paths and contents of the folder to copy to the control-plane nodes, for an operator with these settings."""
     all_objects: list[dict[str, Any]] = []
     for name, text in policies(guarding, root, identities).items():
-        objects = [obj for obj in yaml.load_all(text.replace(OPERATOR, account), yaml.CSafeLoader) if obj]
+        objects = _objects(text.replace(OPERATOR, account))
         all_objects += objects
         yield f"{'stamping' if name.startswith('stamp') else 'validating'}/{name}", _static(objects)
     digests = static_policies(policy_digests(all_objects, stamps=True))
@@ -327,7 +319,7 @@ def _static(objects: list[dict[str, Any]]) -> str:
 def _answer(digest: str) -> list[dict[str, Any]]:
     """Refuses the request, with the digest of the validating policies and what ``_addition`` has added."""
     added = f"object.metadata.?annotations.orValue({{}})[?{literal(STATIC_DIGEST_ANNOTATION)}].orValue('none')"
-    check = Check("false", f"{literal(digest + ' ')} + {added}", "Forbidden")
+    check = Check("false", f"{literal(digest + ' ')} + {added}")
     return validating(_NAME, _ABOUT, _REQUEST, {}, [check])
 
 

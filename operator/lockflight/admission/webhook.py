@@ -16,7 +16,17 @@ from typing import Any, Final
 from lockflight.admission import connector, on_call
 from lockflight.admission.accounts import USER
 from lockflight.admission.guard import equal_except
-from lockflight.admission.manifest import ANNOTATIONS, OPERATOR, PREFIX, Check, Match, literal, readable, validating
+from lockflight.admission.manifest import (
+    ANNOTATIONS,
+    OPERATOR,
+    PREFIX,
+    Check,
+    Match,
+    Policy,
+    literal,
+    readable,
+    validating,
+)
 from lockflight.admission.people import LISTS, PeopleList
 from lockflight.admission.stamps import MARK
 from lockflight.admission.writers import GROUP_TOKEN, ROOT_TOKEN
@@ -105,7 +115,7 @@ def webhook_for(policy: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def confinement() -> list[dict[str, Any]]:
+def confinement() -> Policy:
     """The policy that lets the webhook's account publish its certificate, and change nothing else."""
     account = literal(f"system:serviceaccount:{ROOT_TOKEN}:lockflight-webhook")
     match = Match(
@@ -126,7 +136,6 @@ def confinement() -> list[dict[str, Any]]:
         "variables.becomes.webhooks.map(w, w.name) == variables.was.webhooks.map(w, w.name) && "
         f"variables.becomes.webhooks.all(w, variables.was.webhooks.exists(o, o.name == w.name && {same_webhook}))",
         f"'the webhook can only change caBundle in {STAMP_WEBHOOK}'",
-        "Forbidden",
     )
     description = "The webhook that stamps can publish its certificate, but not change what it is called for."
     return validating("webhook", description, match, variables, [check])

@@ -87,7 +87,8 @@ def _asking(cluster: ClusterLike, world: World, settings: Identities) -> Iterato
     answer = f"'=' + {persons.USER}.id + '~' + {persons.USER_REFUSAL} + '~' + variables.userIsBarredAs.join('~') + '='"
     match = Match(["configmaps"], ["CREATE"], "", condition=f"object.metadata.?name.orValue('') == '{name}'")
     # An error in a message is only logged, so the expression needs the same variables.
-    policy = persons.resolve(dump(validating(name, "", match, variables, [Check(f"{answer} == ''", answer)])), settings)
+    check = Check(f"{answer} == ''", answer, "Invalid")
+    policy = persons.resolve(dump(validating(name, "", match, variables, [check])), settings)
 
     def send(user: str, barred: Sequence[str]) -> str:
         body = {"metadata": {"name": name}, "data": {"name": user, "barred": "\n".join(barred)}}

@@ -129,7 +129,7 @@ class World:
 def strict_policies() -> str:
     """The validating policies for people's entries and four eyes, for this stack only and under separate names."""
     made: list[dict[str, Any]] = []
-    for _, objects in (*people.policies(), *authors.policies()):
+    for objects in (*people.policies(), *authors.policies()):
         for obj in objects:
             if not obj["kind"].startswith("Validating"):
                 continue

@@ -69,7 +69,7 @@ async def company(tmp_path: Path) -> Company:
 @cache
 def _guard_bindings(**enforcement: str) -> list[Any]:
     settings = Guard.model_validate({"enforcement": enforcement}) if enforcement else Guard()
-    objects = (each for _, in_file in guard.policies(settings) for each in in_file)
+    objects = (each for in_file in guard.policies(settings) for each in in_file)
     return [each for each in objects if each["kind"] == "ValidatingAdmissionPolicyBinding"]
 
 

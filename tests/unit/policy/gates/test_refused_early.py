@@ -93,9 +93,7 @@ def plan(obj: Object) -> object:
 
 
 def test_each_rule_of_the_policies_has_a_counterpart() -> None:
-    rules = [
-        rule for _, objects in deployer.policies() for obj in objects for rule in obj["spec"].get("validations", ())
-    ]
+    rules = [rule for objects in deployer.policies() for obj in objects for rule in obj["spec"].get("validations", ())]
     messages = [" ".join(rule["messageExpression"].split()) for rule in rules]
     found = [next((part for part in (*REFUSED, *NOT_IN_A_CHART) if part in text), text) for text in messages]
     assert sorted(found) == sorted((*REFUSED, *NOT_IN_A_CHART))
