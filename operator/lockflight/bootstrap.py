@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import timedelta
@@ -66,10 +66,10 @@ from lockflight.settings import Settings
 from lockflight.work_queue import WorkQueue
 from lockflight.workflow.audit.archive import Archiver, CheckpointPoster, Retention, keep_archiving, keep_posting
 from lockflight.workflow.audit.backup.old_backups import OldBackups
-from lockflight.workflow.audit.backup.orders import BackupOrders
+from lockflight.workflow.audit.backup.orders import BackupOrders, keep_answering
 from lockflight.workflow.audit.figures import Figures, keep_computing
 from lockflight.workflow.audit.helm_comparison import RecordComparer, keep_comparing_records
-from lockflight.workflow.audit.limits import Lookout
+from lockflight.workflow.audit.limits import Lookout, keep_looking_ahead
 from lockflight.workflow.audit.retention.copying import ChangeCopier
 from lockflight.workflow.audit.retention.pruning import ReleasePruner
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
@@ -87,6 +87,8 @@ from lockflight.workflow.targets.drift.compare import keep_comparing
 log = structlog.get_logger()
 
 LEASE = "lockflight"
+
+type Task = Callable[[], Coroutine[None, None, None]]
 
 
 async def _do_nothing() -> None:
@@ -106,32 +108,17 @@ class Operator:
     watches: Watches
     leader: LeaseLeader
     queue: WorkQueue[Key]
-    comparison: Callable[[], Coroutine[None, None, None]]
-    """Continuously compares running objects in UAT and Production with the last deployment."""
-    self_test: Callable[[], Coroutine[None, None, None]]
-    """Continuously tests whether the admission policies are enforced."""
     vitals: Vitals
     http: Http
     complete_audit_records: Callable[[], Awaitable[None]]
     """Completes audit records that a previous process left unfinished."""
-    checkpoints: Callable[[], Coroutine[None, None, None]]
-    """Continuously posts signed heads of the audit trail; returns immediately without a URL."""
-    archiving: Callable[[], Coroutine[None, None, None]]
-    """Continuously archives the audit trail, changes, and signed documents, if there is an archive."""
-    pruning: Callable[[], Coroutine[None, None, None]]
+    copying: Task
+    """Copies the archive, also during a restore; returns immediately if it has no copy."""
+    backups: BackupOrders
+    pruning: Task
     """Continuously deletes finished objects after their retention period, if there is one."""
-    notifications: Callable[[], Coroutine[None, None, None]]
-    """Continuously sends what is due to notifiers."""
-    figures: Callable[[], Coroutine[None, None, None]]
-    """Continuously computes gauges from all objects."""
-    record_comparison: Callable[[], Coroutine[None, None, None]]
-    """Continuously compares the audit trail with Helm's storage, and seals the result."""
-    backups: BackupOrders | None = None
-    labeling: Callable[[], Coroutine[None, None, None]] = _do_nothing
-    """Continuously labels the builds that are past."""
-    lookout: Lookout | None = None
-    copying: Callable[[], Coroutine[None, None, None]] = _do_nothing
-    """Copies the archive; returns immediately if it has no copy."""
+    tasks: Mapping[str, Task]
+    """By name: what else the leader does continuously. A task that is not configured returns immediately."""
 
 
 @asynccontextmanager
@@ -277,6 +264,7 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
             partial(_chart_values, settings, deps.options.secrets_key),
             old_backups=_old_backups(settings, archive),
         )
+        lookout = Lookout(deps, trail, _meter(settings, client), _capacity(settings), lambda: backups.last_bytes)
         yield Operator(
             settings=settings,
             clock=machine,
@@ -289,20 +277,23 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
             ),
             leader=leader,
             queue=queue,
-            comparison=partial(keep_comparing, deps),
-            self_test=partial(check_forever, deps, admission_changed, enqueuer.stacks),
             vitals=vitals,
             complete_audit_records=partial(queue_unsealed, deps, queue.add),
-            checkpoints=_checkpoints(settings, deps, trail),
             pruning=_pruning(settings, deps, archiver),
             copying=partial(archive.keep_copying, machine) if isinstance(archive, CopiedArchive) else _do_nothing,
-            labeling=partial(keep_labeling, deps),
-            figures=partial(keep_computing, Figures(deps)),
-            notifications=partial(keep_delivering, Delivery(deps, trail)),
-            record_comparison=partial(keep_comparing_records, RecordComparer(deps, trail)),
-            archiving=_archiving(settings, archiver),
             backups=backups,
-            lookout=Lookout(deps, trail, _meter(settings, client), _capacity(settings), lambda: backups.last_bytes),
+            tasks={
+                "backups": partial(keep_answering, backups),
+                "self-test": partial(check_forever, deps, admission_changed, enqueuer.stacks),
+                "archiving": _archiving(settings, archiver),
+                "labeling": partial(keep_labeling, deps),
+                "figures": partial(keep_computing, Figures(deps)),
+                "limits": partial(keep_looking_ahead, lookout),
+                "notifications": partial(keep_delivering, Delivery(deps, trail)),
+                "record comparison": partial(keep_comparing_records, RecordComparer(deps, trail)),
+                "checkpoints": _checkpoints(settings, deps, trail),
+                "comparison": partial(keep_comparing, deps),
+            },
             http=Http(
                 healthy=vitals.healthy,
                 ready=vitals.ready,
@@ -394,7 +385,7 @@ def _helm(
     )
 
 
-def _checkpoints(settings: Settings, deps: Deps, trail: AuditTrail) -> Callable[[], Coroutine[None, None, None]]:
+def _checkpoints(settings: Settings, deps: Deps, trail: AuditTrail) -> Task:
     """Return the task that posts checkpoints. Raises ValueError and OSError for an unusable URL or key."""
     url = _checkpoint_url(settings)
     if not url:
@@ -440,7 +431,7 @@ def _chart_values(settings: Settings, secrets_key: bytes) -> dict[str, str]:
     return {name: canonical_digest(value) for name, value in values.items() if value}
 
 
-def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Coroutine[None, None, None]]:
+def _archiving(settings: Settings, archiver: Archiver | None) -> Task:
     if archiver is None:
         return _do_nothing
     documents = DocumentArchive(archiver.archive, archiver.retention.archive)
@@ -454,7 +445,7 @@ def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Co
     return archive_everything
 
 
-def _pruning(settings: Settings, deps: Deps, archiver: Archiver | None) -> Callable[[], Coroutine[None, None, None]]:
+def _pruning(settings: Settings, deps: Deps, archiver: Archiver | None) -> Task:
     periods = Periods.in_days(builds=settings.build_days, releases=settings.release_days, finished=settings.object_days)
     if deps.documents is None or periods == Periods():
         return _do_nothing

@@ -16,8 +16,7 @@ from lockflight.memory.allocator import MemoryReturner, configure_allocator
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock
 from lockflight.settings import Settings
-from lockflight.workflow.audit.backup.orders import keep_answering, wait_for_restore
-from lockflight.workflow.audit.limits import keep_looking_ahead
+from lockflight.workflow.audit.backup.orders import wait_for_restore
 
 log = structlog.get_logger()
 
@@ -84,26 +83,15 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         await operator.leader.acquired.wait()
         operator.vitals.leading = True
         tasks.create_task(operator.copying(), name="copying")
-        if operator.backups is not None:
-            await wait_for_restore(operator.backups)
-            tasks.create_task(keep_answering(operator.backups), name="backups")
-        tasks.create_task(operator.self_test(), name="self-test")
-        sweep = tasks.create_task(_complete_audit_records(operator), name="sweep")
-        tasks.create_task(operator.archiving(), name="archiving")
-        tasks.create_task(_prune_after(sweep, operator), name="pruning")
-        tasks.create_task(operator.labeling(), name="labeling")
-        tasks.create_task(operator.figures(), name="figures")
-        if operator.lookout is not None:
-            tasks.create_task(keep_looking_ahead(operator.lookout), name="limits")
-        tasks.create_task(operator.notifications(), name="notifications")
-        tasks.create_task(operator.record_comparison(), name="record comparison")
-        tasks.create_task(operator.checkpoints(), name="checkpoints")
-        tasks.create_task(operator.comparison(), name="comparison")
+        await wait_for_restore(operator.backups)
+        for name, task in operator.tasks.items():
+            tasks.create_task(task(), name=name)
+        tasks.create_task(_sweep_and_prune(operator), name="sweep and pruning")
         await operator.queue.run()
 
 
-async def _complete_audit_records(operator: bootstrap.Operator) -> None:
-    """Completes audit records that a previous leader left unfinished."""
+async def _sweep_and_prune(operator: bootstrap.Operator) -> None:
+    """Complete the audit records that a previous leader left unfinished. Then prune, which would slow that down."""
     while True:
         try:
             await operator.complete_audit_records()
@@ -111,12 +99,7 @@ async def _complete_audit_records(operator: bootstrap.Operator) -> None:
             log.warning("the audit trail cannot be read; trying again", problem=str(error))
             await operator.clock.sleep(_AUDIT_RETRY)
         else:
-            return
-
-
-async def _prune_after(sweep: asyncio.Task[None], operator: bootstrap.Operator) -> None:
-    """Start pruning only after ``sweep`` has completed the audit records, which pruning would slow down."""
-    await asyncio.wait({sweep})
+            break
     await operator.pruning()
 
 
