@@ -46,7 +46,6 @@ from lockflight.workflow.promotions.reconcile import interrupt
 from lockflight.workflow.releases import reconcile as release
 from lockflight.workflow.releases.past_builds import unlabel_if_in_use, was_only_labeled
 from lockflight.workflow.rules import change_system, environment
-from lockflight.workflow.rules import environment as environments_reconcile
 from lockflight.workflow.rules import reconcile as rules
 from lockflight.workflow.rules.making_room import make_room_for_approvals
 from lockflight.workflow.rules.unknown_names import warn_of_unknown_names
@@ -487,7 +486,7 @@ async def _reconcile_object(deps: Deps, obj: AnyObject) -> datetime | None:
         case Release():
             return await release.reconcile(deps, obj)
         case Environment():
-            return await environments_reconcile.reconcile(deps, obj)
+            return await environment.reconcile(deps, obj)
         case FreezeWindow() | ReleaseCalendar() | StandardChange() | Delegation():
             return await _reconcile_rule(deps, obj)
         case AuditRecord():

@@ -39,11 +39,6 @@ class SizedCache[K, V](MutableMapping[K, V]):
         self._entries: OrderedDict[K, tuple[V, int]] = OrderedDict()
         self._used = 0
 
-    @property
-    def used_bytes(self) -> int:
-        """The size of all entries."""
-        return self._used
-
     def __getitem__(self, key: K) -> V:
         self._entries.move_to_end(key)
         return self._entries[key][0]

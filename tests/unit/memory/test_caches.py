@@ -14,7 +14,6 @@ def test_the_least_recently_used_values_make_room_for_a_new_one() -> None:
     assert cache["a"]
     cache["d"] = bytes(20_000)
     assert list(cache) == ["a", "d"]
-    assert 30_000 <= cache.used_bytes <= 35_000
 
 
 def test_a_value_that_is_too_large_removes_only_the_one_that_it_replaces() -> None:
@@ -23,7 +22,8 @@ def test_a_value_that_is_too_large_removes_only_the_one_that_it_replaces() -> No
     cache["a"] = bytes(6_000)
     assert dict(cache) == {"b": b"other"}
     del cache["b"]
-    assert cache.used_bytes == 0
+    cache["c"] = bytes(4_744)
+    assert list(cache) == ["c"], "all the room is free again"
 
 
 def test_a_packed_value_is_small_and_equal_to_the_original() -> None:

@@ -38,6 +38,10 @@ def sources(past, *objects, with_archive=True, **session):
     )
 
 
+def of_production(reader):
+    return reader.of_environment("production", None, NOW)[1]
+
+
 def names(objects):
     """Without what most of them have in common."""
     return " ".join(each.metadata.name.removeprefix("payments-").removesuffix("-production") for each in objects)
@@ -51,16 +55,6 @@ def cards(version="7.0.0"):
     return edited(
         release(version, application="cards"), metadata={"name": f"cards-{version}", "uid": f"uid-cards-{version}"}
     )
-
-
-def test_everything_includes_the_archive_and_the_bulk_changes():
-    past = Past().prune("payments-1.0.0", release("1.0.0"), promotion("1.0.0", 250), change("old", "1.0.0"))
-    bulk = in_root(change("bulk", spec={"releaseRef": None, "releases": [{"stack": STACK, "name": "payments-2.0.0"}]}))
-    m = sources(past, release("2.0.0"), change("new"), bulk).everything()
-    assert (names(m.releases), names(m.promotions), names(m.changes)) == ("1.0.0 2.0.0", "1.0.0", "new old bulk")
-    assert (names(m.others), m.has_archive) == ("1.0.0", True)
-    m = sources(past, release("2.0.0"), with_archive=False).everything()
-    assert (names(m.releases), m.has_archive) == ("2.0.0", False)
 
 
 def test_a_release_comes_with_the_changes_of_its_application():
@@ -337,28 +331,28 @@ def test_a_release_note_has_the_records_of_its_own_objects_and_of_the_operator()
     },
 )
 def test_a_damaged_record_is_not_passed_over(stack, namespace, is_refused):
-    reader = sources(Past(), damaged(stack), namespace=namespace, with_archive=False)
-    expect(Refused("audit verify") if is_refused else [], lambda: reader.everything().records)
+    reader = sources(Past(), damaged(stack), in_root(environment()), namespace=namespace, with_archive=False)
+    expect(Refused("audit verify") if is_refused else [], lambda: of_production(reader).records)
 
 
 def test_a_list_of_archived_objects_that_cannot_be_read_is_not_passed_over():
     past = Past().seal("Pruned", environment(), 1, entries="odd")
-    expect(Refused("newer version"), sources(past, with_archive=False).everything)
+    expect(Refused("newer version"), lambda: of_production(sources(past, with_archive=False)))
 
 
 def test_only_what_is_for_all_stacks_may_be_unread():
-    assert sources(Past(), hidden=[f"{ROOT}/FreezeWindow"]).everything().unread == (f"the freezes in {ROOT}",)
+    assert of_production(sources(Past(), hidden=[f"{ROOT}/FreezeWindow"])).unread == (f"the freezes in {ROOT}",)
     with pytest.raises(ForbiddenError):
-        sources(Past(), hidden=[f"{STACK}/FreezeWindow"]).everything()
+        of_production(sources(Past(), hidden=[f"{STACK}/FreezeWindow"]))
 
 
 def test_a_document_does_not_look_complete_if_a_source_fails():
     past = Past()
     past.archive.problem = PortError("the bucket is gone")
-    expect(Refused("the bucket is gone"), sources(past).everything)
-    desk = Desk(**NO_RECORDS)
+    expect(Refused("the bucket is gone"), lambda: of_production(sources(past)))
+    desk = Desk(environment(), **NO_RECORDS)
     desk.api.failure = CliError
-    assert Sources(desk, ROOT, None).everything().records is None
-    expect(Refused("cannot be read"), Sources(desk, ROOT, Past().archive).everything)
+    assert of_production(Sources(desk, ROOT, None)).records is None
+    expect(Refused("cannot be read"), lambda: of_production(Sources(desk, ROOT, Past().archive)))
     desk.api.failure = UnreachableError
-    expect(Refused("cannot be read"), Sources(desk, ROOT, None).everything)
+    expect(Refused("cannot be read"), lambda: of_production(Sources(desk, ROOT, None)))

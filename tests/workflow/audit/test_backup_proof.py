@@ -11,6 +11,7 @@ from lockflight.policy.audit.backup.objects import object_key
 from lockflight.policy.audit.backup.plan import Survey, plan_restore
 from lockflight.policy.audit.chain import head_of
 from lockflight.workflow.audit.backup.store import BackupStore
+from lockflight.workflow.audit.continuity import each_record
 from tests.trails import divide
 from tests.workflow.hubs import backed_up_hub
 
@@ -37,7 +38,7 @@ async def backed_up():
     hub = await backed_up_hub()
     store = BackupStore(hub.process.deps, hub.manifests, hub.archive, hub.key)
     chains = {}
-    async for stack, record in store.each_record():
+    async for stack, record in each_record(store.deps, store.archive):
         chains.setdefault(stack, []).append(record)
     return await store.load("latest"), chains
 

@@ -85,11 +85,6 @@ class Sources:
         self._since: datetime | None = None
         """From when records were last asked for. Whoever may not read them in the cluster needs no earlier files."""
 
-    def everything(self) -> Material:
-        """All objects and records of the stack."""
-        records = self._records(record_choice.everything)
-        return self._completed(self._in_cluster({}), records, list(self._files(records).objects(lambda _: True)))
-
     def of_release(self, name: str) -> tuple[Release, Material]:
         """Return a release and its material, with the application's other releases, which tell what became of it."""
         in_cluster = self._find(Release, name)

@@ -581,7 +581,7 @@ async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
 
     Of a promotion that ended before the oldest record in the cluster, only late decisions are recorded.
     """
-    if not await has_unsealed_entries(deps, obj):
+    if not await unsealed_entries(deps, obj):
         return
     # The store only keeps the outcome of finished promotions.
     current = await deps.hub.get("Promotion", obj.metadata.namespace, obj.metadata.name)
@@ -591,13 +591,8 @@ async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
 
 async def seal_finished_change(deps: Deps, obj: ChangeRequest) -> None:
     """Record the end of a change, and later decisions, if they are not recorded yet. Raises PortError."""
-    if await has_unsealed_entries(deps, obj):
+    if await unsealed_entries(deps, obj):
         await seal_change(deps, obj, only=await entries_after_archived_end(deps, obj))
-
-
-async def has_unsealed_entries(deps: Deps, obj: Promotion | ChangeRequest) -> bool:
-    """Whether the object has ended, and is known to lack a record. Raises PortError."""
-    return bool(await unsealed_entries(deps, obj))
 
 
 async def queue_unsealed(deps: Deps, add: Callable[[Key], None]) -> None:
@@ -606,10 +601,10 @@ async def queue_unsealed(deps: Deps, add: Callable[[Key], None]) -> None:
     Unfinished objects are reconciled anyway. Only AuditRecords are read. Raises PortError.
     """
     for promotion in deps.store.list(Promotion):
-        if await has_unsealed_entries(deps, promotion):
+        if await unsealed_entries(deps, promotion):
             add(key_of(promotion))
     for change in deps.store.list(ChangeRequest):
-        if await has_unsealed_entries(deps, change):
+        if await unsealed_entries(deps, change):
             add(key_of(change))
     for rule in await deps.audit.rules():
         key = Key(rule.kind, rule.namespace, rule.name)

@@ -308,7 +308,7 @@ class Delivery:
         self.deps.metrics.count("notifications_total", channel=channel, result="delivered")
         return outcome
 
-    def _completed(self, notifier: Notifier, message: Message, reach: ReceiverRights = EVERYTHING) -> Message:
+    def _completed(self, notifier: Notifier, message: Message, reach: ReceiverRights) -> Message:
         """Return the message with the releases that freezes hold back now and, for mails, calendar entries.
 
         ``reach`` has the stacks that the receiver may read. The message says nothing about others.

@@ -483,7 +483,7 @@ class LiveStore(Store):
         return is_new
 
     def put_namespace(self, namespace: TargetNamespace) -> TargetNamespace | None:
-        """Store a namespace if it is newer. Returns the previous state."""
+        """Store a namespace, and tell the listener if it has changed. Returns the previous state."""
         before = super().put_namespace(namespace)
         if before != namespace and self._namespace_told is not None:
             self._namespace_told(before, namespace)

@@ -32,6 +32,7 @@ from lockflight.workflow.audit.backup import orders as backup_orders
 from lockflight.workflow.audit.backup.old_backups import OldBackups
 from lockflight.workflow.audit.backup.orders import BackupOrders, keep_answering, wait_for_restore
 from lockflight.workflow.audit.backup.store import BackupStore
+from lockflight.workflow.audit.continuity import each_record
 from lockflight.workflow.audit.trail import seal_rule
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.keys import Key
@@ -464,7 +465,12 @@ async def test_records_that_only_the_cluster_has_follow_those_of_the_archive() -
     await hub.seal(2)
     store = BackupStore(hub.deps, hub.manifests, hub.archive, FakeKey())
     assert record_path(STACK, 3) not in hub.archive.contents
-    assert [each.spec.sequence async for stack, each in store.each_record() if stack == STACK] == [1, 2, 3, 4]
+    assert [each.spec.sequence async for stack, each in each_record(store.deps, store.archive) if stack == STACK] == [
+        1,
+        2,
+        3,
+        4,
+    ]
 
 
 async def test_the_operator_starts_only_when_a_partial_restore_is_finished(monkeypatch: pytest.MonkeyPatch) -> None:

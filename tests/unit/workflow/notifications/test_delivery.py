@@ -16,7 +16,7 @@ from lockflight.api.promotion import Phase
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.notifications.message import Item, Message
-from lockflight.policy.notifications.readers import ReceiverRights
+from lockflight.policy.notifications.readers import EVERYTHING, ReceiverRights
 from lockflight.policy.notifications.requests import REVIEW_REQUESTED
 from lockflight.ports.errors import BusyError, UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail
@@ -366,5 +366,5 @@ def test_a_stack_learns_nothing_about_others_and_a_freeze_says_what_it_holds_bac
     office = Office(freeze(), namespace=namespace)
     bulk = item(stack=ROOT, name="year-end", details=("all",), details_by_stack={STACK: ("ours",), ROOT: ("none",)})
     items = (bulk, replace(bulk, type="freeze.declared"), replace(bulk, type="freeze.declared", name="gone"))
-    message = office.delivery._completed(office.notifier, Message(items, items))
+    message = office.delivery._completed(office.notifier, Message(items, items), EVERYTHING)
     assert [(each.details[0], len(each.details)) for each in message.items] == [(shown, 1), (shown, 2), (shown, 1)]

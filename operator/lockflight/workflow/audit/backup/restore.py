@@ -27,6 +27,7 @@ from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.workflow.audit.backup.lacks import lacking, lost_legal_holds, missing_stacks
 from lockflight.workflow.audit.backup.store import BackupStore
 from lockflight.workflow.audit.backup.survey import survey_targets
+from lockflight.workflow.audit.continuity import each_record
 from lockflight.workflow.audit.trail import AuditTrail, record_manifest
 from lockflight.workflow.runtime.deps import Deps
 
@@ -233,7 +234,7 @@ async def _read_archive(
     # In a thread, because the liveness probe needs the event loop.
     divider = await asyncio.to_thread(TrailDivider, backup)
     holds, missing = defaultdict[str, list[AuditRecord]](list), Serialized()
-    async for stack, record in store.each_record():
+    async for stack, record in each_record(store.deps, store.archive):
         divider.add(stack, record)
         if last_legal_hold([record]).sequence > last_legal_hold(holds[stack]).sequence:
             holds[stack] = [record]

@@ -6,12 +6,12 @@ approvals.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.auditrecord import record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Manifest
 from lockflight.api.kinds import AUDIT_RECORD, LIVING
@@ -44,7 +44,6 @@ from lockflight.policy.audit.retention.copies import copies_among, copies_folder
 from lockflight.ports.audit import Archive, ChainStore, Span, read_pruned
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.ports.errors import TamperedError
-from lockflight.workflow.audit.continuity import each_record
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -154,8 +153,3 @@ class BackupStore:
                     if (each.metadata.uid, each.metadata.namespace, each.metadata.name) == (change.uid, stack, name):
                         return each, copy.made_at
         return None
-
-    async def each_record(self) -> AsyncIterator[tuple[str, AuditRecord]]:
-        """Each record with the stack in whose chain it is: those in the archive, then later ones in the cluster."""
-        async for each in each_record(self.deps, self.archive):
-            yield each

@@ -159,7 +159,7 @@ class ReleasePruner:
         """Put the objects into the archive. Returns None if one has changed, or still lacks an audit record."""
         deps, stored = self.deps, leaving.objects
         for each in stored.objects:
-            if not isinstance(each, Release) and await trail.has_unsealed_entries(deps, each):
+            if not isinstance(each, Release) and await trail.unsealed_entries(deps, each):
                 return None
         if stored.release is not None:
             await seal_release(deps, stored.release)
