@@ -18,6 +18,7 @@ from lockflight.policy.releases.lasting_record import RELEASE_DIGEST_KIND
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.trail import AuditTrail
+from lockflight.workflow.audit.unsealed import unsealed_entries
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy.builders import NOW, ROOT, STACK, approval, digest
 from tests.unit.policy.retained import ago, build, change_for, named, place, ran, refused, with_meta
@@ -268,12 +269,12 @@ async def test_the_approvals_of_a_rule_are_recorded_with_it() -> None:
 )
 async def test_the_end_of_a_promotion_is_recorded_after_a_crash(promotion: Any, is_due: bool) -> None:
     hub = ArchivedHub(promotion)
-    assert not await trail.unsealed_entries(hub.deps, promotion)
+    assert not await unsealed_entries(hub.deps, promotion)
     await hub.seal()
-    assert bool(await trail.unsealed_entries(hub.deps, promotion)) is is_due
+    assert bool(await unsealed_entries(hub.deps, promotion)) is is_due
     await trail.seal_finished_promotion(hub.deps, promotion)
     assert bool(hub.specs(AuditAction.FINISHED)) is is_due
-    assert not await trail.unsealed_entries(hub.deps, promotion)
+    assert not await unsealed_entries(hub.deps, promotion)
 
 
 @pytest.mark.parametrize("others", [(), (with_meta(refused(1, days=0), uid="uid-again"),)], ids=["gone", "replaced"])

@@ -31,9 +31,9 @@ from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.at_rest import is_moving
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
-from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.archive import Archiver
 from lockflight.workflow.audit.retention.needs import needs_of
+from lockflight.workflow.audit.unsealed import unsealed_entries
 from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.releases.reconcile import seal_release
 from lockflight.workflow.runtime.deps import Deps
@@ -159,7 +159,7 @@ class ReleasePruner:
         """Put the objects into the archive. Returns None if one has changed, or still lacks an audit record."""
         deps, stored = self.deps, leaving.objects
         for each in stored.objects:
-            if not isinstance(each, Release) and await trail.unsealed_entries(deps, each):
+            if not isinstance(each, Release) and await unsealed_entries(deps, each):
                 return None
         if stored.release is not None:
             await seal_release(deps, stored.release)
