@@ -74,6 +74,8 @@ NOT_IN_A_CHART = (
     "can only write RoleBindings for access levels'",
     "for access levels, not for role",
     "cannot grant access to system groups",
+    # This limits the user of the self-test.
+    "can only send dry-run requests",
 )
 
 
