@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from lockflight.memory.places import FairQueue, Shares
 from lockflight.ports.operator import Clock
@@ -186,13 +186,7 @@ class WorkQueue[K: Hashable]:
             self._due_sooner.clear()
             self._wake()
             rest = min(self._heap[0][0] - self._clock.now(), _MAX_SLEEP) if self._heap else None
-            waits: list[asyncio.Future[Any]] = [asyncio.ensure_future(self._due_sooner.wait())]
-            waits += [asyncio.ensure_future(self._clock.sleep(rest))] if rest is not None else []
-            try:
-                await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            finally:
-                for each in waits:
-                    each.cancel()
+            await first_of(self._due_sooner.wait(), *([] if rest is None else [self._clock.sleep(rest)]))
 
     def _stop_working(self, key: K) -> None:
         if key == self._in_background:
@@ -224,3 +218,13 @@ class WorkQueue[K: Hashable]:
         pause = min(_FIRST_RETRY * 2 ** min(count, 16), _LAST_RETRY) * self._rng.uniform(0.5, 1.0)
         self._failed(key, problem, pause)
         self.add_at(key, self._clock.now() + pause)
+
+
+async def first_of(*awaitables: Awaitable[object]) -> None:
+    """Wait until one of them has ended, and cancel the others."""
+    waits = [asyncio.ensure_future(each) for each in awaitables]
+    try:
+        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for each in waits:
+            each.cancel()

@@ -124,8 +124,7 @@ def _is_urgent(deps: Deps, obj: AnyObject | None) -> bool:
 
 
 def _is_pending_emergency(change: ChangeRequest) -> bool:
-    phase = change.status.phase
-    return change.is_emergency and (phase is None or not (phase.ended or phase is ChangePhase.REVIEW))
+    return change.is_emergency and not (change.status.has_ended or change.status.phase is ChangePhase.REVIEW)
 
 
 def _changes_of(deps: Deps, stack: str, release: str) -> tuple[ChangeRequest, ...]:

@@ -83,6 +83,7 @@ from lockflight.workflow.audit.release_record import seal_adverse_events, seal_e
 from lockflight.workflow.audit.unsealed import EntryKey, entries_after_archived_end, unsealed_entries
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
+from lockflight.workflow.runtime.status import read_same
 
 
 @dataclass(slots=True)
@@ -584,8 +585,7 @@ async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
     if not await unsealed_entries(deps, obj):
         return
     # The store only keeps the outcome of finished promotions.
-    current = await deps.hub.get("Promotion", obj.metadata.namespace, obj.metadata.name)
-    if isinstance(current, Promotion) and current.metadata.uid == obj.metadata.uid:
+    if (current := await read_same(deps, obj)) is not None:
         await seal_promotion(deps, current, only=await entries_after_archived_end(deps, current))
 
 

@@ -14,7 +14,7 @@ from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequest
 from lockflight.api.common import StoredDigest, shortened
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action
 from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import ImmutableChange
@@ -99,7 +99,6 @@ from lockflight.workflow.rules.approvals import ask_about
 from lockflight.workflow.rules.lookup import find_standard_change, untracked_uses_of
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.supply_chain.artifacts import look_up_ahead
 from lockflight.workflow.targets.claims import own_revisions
 from lockflight.workflow.targets.clusters.readiness import problem_with_cluster
@@ -142,9 +141,14 @@ class Assessment:
     running: tuple[Footprint, ...] = ()
     """What ``delta`` compares the plan with."""
 
+    @property
+    def in_each_cluster(self) -> tuple[Assessment, ...]:
+        """The assessment of each cluster; this one if the environment has only one."""
+        return tuple(self.by_cluster.values()) or (self,)
+
     def own_rules(self, effective: EffectiveEnvironment) -> EffectiveEnvironment:
         """Return the environment's rules as they apply to this release and its images in all clusters."""
-        plans = (each.plan for each in self.by_cluster.values() or (self,))
+        plans = (each.plan for each in self.in_each_cluster)
         return effective.for_release(self.release, (i for plan in plans for i in (*plan.images, *plan.other_images)))
 
     @property
@@ -155,20 +159,19 @@ class Assessment:
     @property
     def rollback(self) -> RollbackWay | None:
         """If this is a rollback, how it is carried out. A cluster that would lose secret values is shown first."""
-        return worst_way(each.plan.rollback for each in self.by_cluster.values() or (self,))
+        return worst_way(each.plan.rollback for each in self.in_each_cluster)
 
     @property
     def reversals(self) -> tuple[Reversal, ...]:
         """How it can be taken back in each cluster, as far as that is known."""
-        return tuple(each.reversal for each in self.by_cluster.values() or (self,) if each.reversal)
+        return tuple(each.reversal for each in self.in_each_cluster if each.reversal)
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
         """The facts of each cluster that a StandardChange is matched against. ``pattern_targets`` adds new charts."""
-        each = tuple(self.by_cluster.values()) or (self,)
         return tuple(
             PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy, a.risk.deleted_data)
-            for a in each
+            for a in self.in_each_cluster
         )
 
 
@@ -181,8 +184,7 @@ async def pattern_targets(deps: Deps, assessment: Assessment) -> list[PatternTar
         )
         return replace(target, charts=chart_effects(running, each.plan))
 
-    clusters = assessment.by_cluster.values() or (assessment,)
-    return [await completed(*pair) for pair in zip(assessment.targets, clusters, strict=True)]
+    return [await completed(*pair) for pair in zip(assessment.targets, assessment.in_each_cluster, strict=True)]
 
 
 async def judge_patterns(
@@ -228,21 +230,9 @@ async def assess(  # noqa: PLR0913
     """
     if removal is not None and removal.left_in:
         environment = environment.for_removal(release.spec.application, removal)
+    assess_target = partial(_assess_target, removes=removes, stored=stored, removal=removal, change=change)
     assessed = await asyncio.gather(
-        *(
-            _assess_target(
-                deps,
-                release,
-                e,
-                effective,
-                ignored_promotions,
-                removes=removes,
-                stored=stored,
-                removal=removal,
-                change=change,
-            )
-            for e in environment.by_cluster()
-        )
+        *(assess_target(deps, release, each, effective, ignored_promotions) for each in environment.by_cluster())
     )
     if not environment.clusters:
         return assessed[0]
@@ -262,8 +252,7 @@ async def assess(  # noqa: PLR0913
 def _recorded(deps: Deps, environment: Environment, release: Release) -> RecordedDeployment | None:
     """What promotions have recorded of the release in a cluster that does not answer."""
     stack, application = environment.metadata.namespace, release.spec.application
-    place = target_value(application, environment.metadata.name)
-    promotions = promotions_in(environment, deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place))
+    promotions = promotions_in(environment, deps.store.promotions_into(stack, application, environment.metadata.name))
     return recorded_deployment(environment, release, promotions, deps.store.siblings(stack, application))
 
 
@@ -344,9 +333,7 @@ async def _rollback_order(
 ) -> RollbackOrder | None:
     """The rollback that a change is for, if any. ``uses`` are the UIDs of the promotions that have used it."""
     meta, application = environment.metadata, release.spec.application
-    promotions = deps.store.by_index(
-        Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
-    )
+    promotions = deps.store.promotions_into(meta.namespace, application, meta.name)
     promotion = deciding_promotion(release, promotions, change.metadata.name if change else "", uses)
     if isinstance(revisions, PlanProblem) or not is_for_rollback(release, promotion, revisions):
         return None
@@ -423,8 +410,7 @@ async def _assess_target(  # noqa: PLR0913
     if not removes:
         await look_up_ahead(deps, release, environment, effective, planned.plan)
     running, difference = await _compare_with_running(deps, release, environment, planned.plan, revisions)
-    place = target_value(application, environment.metadata.name)
-    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
+    promotions = deps.store.promotions_into(stack, application, environment.metadata.name)
     siblings = deps.store.siblings(stack, application)
     if not removes:
         # After a rename, what has happened under the old name still counts.
@@ -527,9 +513,7 @@ async def _assess_adoption(  # noqa: PLR0913
     ):
         return problem
     meta, application, plan = environment.metadata, release.spec.application, planned.plan
-    promotions = deps.store.by_index(
-        Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
-    )
+    promotions = deps.store.promotions_into(meta.namespace, application, meta.name)
     recorded = await recorded_in_target(deps, environment, release)
     failed, ended = failure_history(History(environment, promotions, recorded=recorded), meta.name, ignored_promotions)
     difference = nothing_changes(release)
@@ -684,7 +668,7 @@ async def changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[Who
         return await _compare_clusters(deps, assessment)
     except PortError as error:
         message = str(error)
-        for each in assessment.by_cluster.values() or (assessment,):
+        for each in assessment.in_each_cluster:
             message = hide_secrets(redact(message, each.planned.secrets), each.planned.written_secrets)
         return message
 

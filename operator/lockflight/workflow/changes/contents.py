@@ -49,7 +49,7 @@ def covered_releases(
             and not assessment.adopts
             and _knows_what_runs(assessment)
         ):
-            release, clusters = assessment.release, assessment.by_cluster.values() or (assessment,)
+            release, clusters = assessment.release, assessment.in_each_cluster
             releases = assessment.releases or deps.store.siblings(release.metadata.namespace, assessment.application)
             running = running_versions(*(each.replaced for each in clusters))
             environment = deps.store.get(Environment, release.metadata.namespace, assessment.environment)
@@ -64,7 +64,7 @@ def covered_releases(
 
 def _knows_what_runs(assessment: Assessment) -> bool:
     """Whether Helm's storage could be read in every cluster. If not, ``delta`` is an error message."""
-    clusters = assessment.by_cluster.values() or (assessment,)
+    clusters = assessment.in_each_cluster
     return all(each.revisions or not isinstance(each.delta, str) for each in clusters)
 
 
@@ -150,7 +150,7 @@ async def summarize_scans(
             continue
         if (rule := scan_rule(assessment.own_rules(effective).spec)) is None:
             continue
-        release, clusters = assessment.release, tuple(assessment.by_cluster.values()) or (assessment,)
+        release, clusters = assessment.release, assessment.in_each_cluster
         siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)
         rights = await ask_rights(deps, questions(release, siblings), fresh=False)
         images = {image for each in clusters for image in each.plan.images}

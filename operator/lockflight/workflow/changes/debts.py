@@ -43,7 +43,7 @@ from lockflight.policy.supply_chain.reviews.origin import commit_of
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import read_same, write_status
 from lockflight.workflow.steps.objects import step_for_debt
 from lockflight.workflow.supply_chain.artifacts import with_artifact_facts
 
@@ -187,10 +187,7 @@ async def _add_progress(
 async def _read_successor(deps: Deps, release: str, s: PartialInput) -> Promotion | None:
     """Read the promotion that replaced the release from the API server, for its gates. Raises PortError."""
     successor = replacing_promotion(release, s.objects.other_promotions)
-    if successor is None:
-        return None
-    read = await deps.hub.get("Promotion", successor.metadata.namespace, successor.metadata.name)
-    return read if isinstance(read, Promotion) and read.metadata.uid == successor.metadata.uid else None
+    return await read_same(deps, successor) if successor is not None else None
 
 
 def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: bool = False) -> Verdict | None:

@@ -57,8 +57,7 @@ from lockflight.workflow.audit.release_record import adverse_events
 from lockflight.workflow.calendar.train import train_of
 from lockflight.workflow.calendar.unplaced import unplaced_stops
 from lockflight.workflow.changes import assess as activities
-from lockflight.workflow.changes.assess import Assessment as EnvironmentAssessment
-from lockflight.workflow.changes.assess import add_field_changes, pattern_targets
+from lockflight.workflow.changes.assess import Assessment, add_field_changes, pattern_targets
 from lockflight.workflow.changes.assess import assess as assess_target
 from lockflight.workflow.changes.authorized import gather_targets
 from lockflight.workflow.changes.contents import covered_releases, summarize_custody, summarize_scans
@@ -155,7 +154,7 @@ async def with_plans(  # noqa: PLR0913
     deps: Deps,
     change: ChangeRequest,
     release: Release | None,
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    assessed: Mapping[str, Assessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
     other_problems: Sequence[str],
     kept_environments: Collection[str] = (),
@@ -257,31 +256,31 @@ def _deployed_releases(deps: Deps, change: ChangeRequest) -> tuple[list[Release]
 
 
 def irreversible_in(
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
+    assessed: Mapping[str, Assessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
 ) -> tuple[str, ...]:
     """What Helm cannot roll back in the environments that require a change."""
     plans = (
         answer.plan
         for name, answer in assessed.items()
-        if isinstance(answer, EnvironmentAssessment) and effective[name].spec.change_control is not None
+        if isinstance(answer, Assessment) and effective[name].spec.change_control is not None
     )
     return tuple(dict.fromkeys(name for plan in plans for name in plan.irreversible))
 
 
-def reversals_in(assessed: Mapping[str, EnvironmentAssessment | PlanProblem]) -> tuple[Reversal, ...]:
+def reversals_in(assessed: Mapping[str, Assessment | PlanProblem]) -> tuple[Reversal, ...]:
     """How the deployment can be taken back in each cluster of the environments that require a change."""
-    known = (answer for answer in assessed.values() if isinstance(answer, EnvironmentAssessment))
+    known = (answer for answer in assessed.values() if isinstance(answer, Assessment))
     return tuple(each for answer in known for each in answer.reversals)
 
 
 def _is_overtaken_everywhere(
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
+    assessed: Mapping[str, Assessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
 ) -> bool:
     """Whether all environments are in production and run a higher version. Elsewhere, a lower one may still enter."""
     return bool(assessed) and all(
-        isinstance(answer, EnvironmentAssessment)
+        isinstance(answer, Assessment)
         and effective[name].spec.tier is Tier.PRODUCTION
-        and all(is_overtaken(each.release, name, each.revisions) for each in answer.by_cluster.values() or (answer,))
+        and all(is_overtaken(each.release, name, each.revisions) for each in answer.in_each_cluster)
         for name, answer in assessed.items()
     )
 
@@ -289,7 +288,7 @@ def _is_overtaken_everywhere(
 def _with_last_known(
     plans: Iterable[ChangePlan],
     stored: Iterable[ChangePlan],
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    assessed: Mapping[str, Assessment | PlanProblem],
     order: Sequence[str],
 ) -> tuple[ChangePlan, ...]:
     """Return ``plans``, with the stored plan for each environment that cannot be assessed at the moment.
@@ -304,11 +303,11 @@ def _with_last_known(
     return tuple(by_environment[name] for name in order if name in by_environment)
 
 
-def _is_unknown(answer: EnvironmentAssessment | PlanProblem, stored: ChangePlan) -> bool:
+def _is_unknown(answer: Assessment | PlanProblem, stored: ChangePlan) -> bool:
     """Whether the new assessment failed for now, in whole or in part, without contradicting the stored plan."""
     if isinstance(answer, PlanProblem):
         return not answer.final
-    unread = [each for each in answer.by_cluster.values() or (answer,) if isinstance(each.delta, str)]
+    unread = [each for each in answer.in_each_cluster if isinstance(each.delta, str)]
     same_base = answer.base == stored.base or not all(each.revisions for each in unread)
     return bool(unread) and same_base and answer.plan.digest == stored.digest
 
@@ -469,7 +468,7 @@ async def _assess_environments(
     release: Release | None,
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
-) -> Mapping[str, EnvironmentAssessment | PlanProblem]:
+) -> Mapping[str, Assessment | PlanProblem]:
     """The assessment of each existing environment, except those in which the change is finished."""
     finished_environments = {use.environment for use in change.status.used_by if use.finished}
     names = [name for name in environments if name not in finished_environments]
@@ -499,7 +498,7 @@ async def _assess_environments(
 def plans_of(
     change: ChangeRequest,
     release: Release | None,
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    assessed: Mapping[str, Assessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
     kept_environments: Collection[str],
 ) -> tuple[tuple[ChangePlan, ...], tuple[str, ...]]:
@@ -534,13 +533,12 @@ def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Prom
         p.spec.environment_ref.name
         for p in promotions
         if p.spec.action is Action.REMOVE
-        and p.status.phase is not None
-        and (p.status.phase.executing or p.status.phase is Phase.SUCCEEDED)
+        and (p.status.is_executing or p.status.phase is Phase.SUCCEEDED)
         and any(use.promotion_uid == p.metadata.uid for use in change.status.used_by)
     )
 
 
-def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessment, *, controlled: bool) -> ChangePlan:
+def _plan_for_environment(change: ChangeRequest, assessment: Assessment, *, controlled: bool) -> ChangePlan:
     """Return the plan of one environment for the change's status. Only a ``controlled`` one gets a risk.
 
     Once the change is used there, its risk and ``base``, the digest of what ran before, are kept. So is the summary,
@@ -571,7 +569,7 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
 async def _evaluate_standard_change(
     deps: Deps,
     change: ChangeRequest,
-    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    assessed: Mapping[str, Assessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> Verdict | None:
     """Return whether the change's StandardChange permits it in all environments; None for other types of change.
@@ -594,7 +592,7 @@ async def _evaluate_standard_change(
         if control is None or control.standard is None:
             message = f"{name} does not accept standard changes"
             verdicts.append(needs_normal_change(change, reasons.CHANGE_TYPE_NOT_ALLOWED, message))
-        elif isinstance(assessment, EnvironmentAssessment) and name not in used_environments(change):
+        elif isinstance(assessment, Assessment) and name not in used_environments(change):
             uses, now = untracked_uses_of(deps, standard), deps.clock.now()
             rule = control.standard
             ballot = pattern_approvals(standard, rule.catalog, change.metadata.namespace, effective_environments[name])

@@ -38,8 +38,7 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
     keep those that ``with_undone_fixes`` has found for their values.
     """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if change.is_emergency else None
-    phase = change.status.phase
-    ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
+    ended = change.status.has_ended or change.status.phase is ChangePhase.REVIEW
     names = _still_to_start(deps, change, release) if release is not None and not ended else []
     if release is None or not names:
         of_values = () if ended or change.is_emergency else change.status.obstacles

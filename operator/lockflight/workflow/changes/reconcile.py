@@ -122,10 +122,9 @@ async def write_unless_used(deps: Deps, change: ChangeRequest, status: ChangeReq
 
 def change_is_finished(change: ChangeRequest) -> bool:
     """Whether the change is finished. An expired one continues after its spec was edited."""
-    phase = change.status.phase
-    if phase is None or not phase.ended:
-        return False
-    return phase is not ChangePhase.EXPIRED or change.status.observed_generation == change.metadata.generation
+    status = change.status
+    was_edited = status.observed_generation != change.metadata.generation
+    return status.has_ended and not (status.phase is ChangePhase.EXPIRED and was_edited)
 
 
 async def record_use(  # noqa: PLR0913

@@ -65,9 +65,9 @@ class StoredSurroundings:
     def open_changes(self) -> Iterator[ChangeRequest]:
         """Yield the open changes that deploy a release of the stack. Of a bulk change, yield the stack's part."""
         for change in self.context.store.list_cached(ChangeRequest, self.stack, self.context.options.root_namespace):
-            part, phase = part_for_stack(change, self.stack), change.status.phase
+            part = part_for_stack(change, self.stack)
             is_of_stack = change.metadata.namespace == self.stack or change.spec.releases is not None
-            if part is not None and is_of_stack and not (change.spec.removes or (phase and phase.ended)):
+            if part is not None and is_of_stack and not (change.spec.removes or change.status.has_ended):
                 yield part
 
     def command(self, rest: str) -> str:

@@ -375,7 +375,7 @@ async def _read_bound_target(
     """
     stack, target = gate_input.stack, environment.target_namespace(release.spec.application)
     # Neither the access ladder nor the classes of data stop what has begun.
-    is_starting = read_again and not ((phase := gate_input.request.status.phase) is not None and phase.executing)
+    is_starting = read_again and not gate_input.request.status.is_executing
     may, revisions, plan, admission, related, ladder = await asyncio.gather(
         _deployer_may(deps, target),
         _read_revisions(deps, gate_input, release, target, fresh=read_again),
@@ -548,12 +548,12 @@ async def _compare_with_live(
     fresh: bool,
 ) -> Drift | PlanProblem | None:
     """The drift of the target, if gate Drift applies. If ``fresh``, live objects are read, and ``labels`` filled."""
-    environment, effective, phase = gate_input.environment, gate_input.effective, gate_input.request.status.phase
+    environment, effective = gate_input.environment, gate_input.effective
     if environment is None or effective is None or drift_mode(effective.spec) is DriftMode.OFF:
         return None
     if not applies(reasons.DRIFT, gate_input.request.action, effective.spec.tier):
         return None
-    if phase is not None and phase.executing:
+    if gate_input.request.status.is_executing:
         # The promotion is changing the target right now.
         return None
     application = release.spec.application

@@ -65,7 +65,7 @@ from lockflight.workflow.rules.lookup import (
     untracked_uses_of,
 )
 from lockflight.workflow.runtime.context import ReadContext
-from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.state import LastSeen
 from lockflight.workflow.runtime.store import Store
 from lockflight.workflow.targets.claims import other_owners
@@ -177,7 +177,7 @@ def with_former_names(
     store, stack, name = context.store, release.metadata.namespace, environment.metadata.name
     releases = store.siblings(stack, release.spec.application)
     for former in service_of(environment, release).takes_over:
-        earlier = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(former, name))
+        earlier = store.promotions_into(stack, former, name)
         promotions = TargetPromotions((*promotions, *(each for each in earlier if each.status.finished_at)))
         releases = ApplicationReleases({**store.siblings(stack, former), **releases})
     return promotions, releases
@@ -497,7 +497,7 @@ def _upstream_environments(
 
 def orphaned_promotions(context: ReadContext, stack: str, environment: str) -> tuple[Promotion, ...]:
     """The promotions into an environment whose Release was deleted."""
-    return context.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value("", environment))
+    return context.store.promotions_into(stack, "", environment)
 
 
 def _changes_of_requests(context: ReadContext, requests: Iterable[Request]) -> tuple[ChangeRequest, ...]:

@@ -26,7 +26,7 @@ from lockflight.workflow.audit.release_record import recorded_in_target, recorde
 from lockflight.workflow.gates.stored_input import with_former_names
 from lockflight.workflow.plans.value_layers import open_changes_of
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, target_value
+from lockflight.workflow.runtime.keys import Index
 
 
 async def current_fixes(
@@ -68,7 +68,7 @@ async def _production(
     store, stack, name = deps.store, environment.metadata.namespace, environment.metadata.name
     # The environment follows its promotions anyway, and the spec of a release never changes.
     with store.without_tracking():
-        promotions = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(application, name))
+        promotions = store.promotions_into(stack, application, name)
         releases = store.siblings(stack, application)
         release = releases.get(target.release) if target else None
         if release is not None:

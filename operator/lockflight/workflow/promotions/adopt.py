@@ -17,10 +17,9 @@ from lockflight.policy.rules.tightening import drift_ignored_fields
 from lockflight.policy.targets.drift.ownership import keeping_ignored_fields
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.tools import NewRevision
-from lockflight.workflow.audit import trail
 from lockflight.workflow.gates.gatherer import Gathered
 from lockflight.workflow.plans.adoption import AdoptedComponent, read_adopted
-from lockflight.workflow.promotions.phases import finished_status, permission_revoked
+from lockflight.workflow.promotions.phases import end_run, permission_revoked
 from lockflight.workflow.promotions.waves import finish_cluster
 from lockflight.workflow.targets.deployers.live_metadata import edit_metadata
 from lockflight.workflow.targets.deployers.run import Failure, PlannedRun, Run, seal_intent, stopped_before
@@ -55,7 +54,7 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
         # A rollback only returns to a deployment that has ``verifiedAt``.
         run.status = run.status.with_fields(verified_at=now)
         release, environment = run.promotion.spec.release_ref.name, run.promotion.spec.environment_ref.name
-        await _end(run, Phase.SUCCEEDED, f"{release} is adopted as the starting point of {environment}")
+        await end_run(run, Phase.SUCCEEDED, f"{release} is adopted as the starting point of {environment}")
     return until
 
 
@@ -128,11 +127,4 @@ async def _fail(run: Run, failure: Failure, *, is_history_known: bool) -> None:
         execution = execution.with_fields(remediation=remediation, failure=failure.summary)
         run.status = run.status.with_fields(execution=execution)
     phase = Phase.ABORTED if failure.aborted else Phase.FAILED
-    await _end(run, phase, f"it is not adopted, and runs as before: {failure.message}")
-
-
-async def _end(run: Run, phase: Phase, message: str) -> None:
-    now, generation = run.deps.clock.now(), run.promotion.metadata.generation
-    await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
-    run.announce(phase, message)
-    await trail.seal_promotion(run.deps, run.promotion)
+    await end_run(run, phase, f"it is not adopted, and runs as before: {failure.message}")

@@ -38,7 +38,6 @@ from lockflight.workflow.gates import gatherer
 from lockflight.workflow.promotions.external import Pause
 from lockflight.workflow.promotions.phases import permission_revoked
 from lockflight.workflow.rules.approvals import ask_about
-from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.targets.deployers.run import CanaryRounds, Failure, PlannedRun, Run
 
 POLL_INTERVAL: Final = timedelta(seconds=3)
@@ -194,8 +193,7 @@ async def check_images(run: Run) -> Failure | None:
 def _history(run: Run) -> History:
     """Return the target's history without deleted promotions, whose plans, and so whose images, are unknown."""
     stack, name = run.promotion.metadata.namespace, run.promotion.spec.environment_ref.name
-    place = target_value(run.application, name)
-    return History(name, run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place))
+    return History(name, run.deps.store.promotions_into(stack, run.application, name))
 
 
 async def _check_images(run: Run, live: Objects) -> Failure | None:

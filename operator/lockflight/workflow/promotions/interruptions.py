@@ -30,10 +30,9 @@ async def report_interruption(deps: Deps, promotion: Promotion, cause: str, *, o
     out, ends it once the environment's timeout has passed since the first interruption.
     """
     promotion, now = deps.store.promotion(promotion.metadata.uid) or promotion, deps.clock.now()
-    execution, phase = promotion.status.execution, promotion.status.phase
     # What cannot be written now is written after the next attempt.
     with suppress(PortError):
-        if execution is not None and phase is not None and phase.executing:
+        if promotion.status.execution is not None and promotion.status.is_executing:
             await _report(deps, promotion, shortened(cause, _MAX_CAUSE_LENGTH), now, outage=outage)
     return now + deps.options.plan_retry
 

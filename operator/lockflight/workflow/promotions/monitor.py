@@ -13,7 +13,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, FAR_AHEAD, duration_field, parse_duration, shortened
+from lockflight.api.common import FAR_AHEAD, duration_field, parse_duration, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import DeploymentRecord, Release
@@ -53,7 +53,7 @@ from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.promotions.analysis.measure import measure_all, next_measurement
 from lockflight.workflow.promotions.external import deployed_after
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import fresh_promotion, write_status
+from lockflight.workflow.runtime.status import create, fresh_promotion, write_status
 from lockflight.workflow.targets.deployers.run import Run
 from lockflight.workflow.targets.drift.replaced import find_replacement
 
@@ -251,17 +251,12 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
     if promotion.status.change is not None:
         namespace, _, change = promotion.status.change.rpartition("/")
         spec["changeRequestRef"] = {"name": change} | ({"namespace": namespace} if namespace else {})
-    metadata = {"name": name, "namespace": meta.namespace}
     await deps.fence()
     try:
-        created = await deps.hub.create(
-            {"apiVersion": API_VERSION, "kind": "Promotion", "metadata": metadata, "spec": spec}
-        )
+        await create(deps, "Promotion", meta.namespace, name, spec)
     except RefusedError as error:
         deps.events.emit(promotion, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, f"the rollback: {error}")
         raise
-    if created is not None:
-        deps.store.put(created)
     return with_rollback
 
 

@@ -45,6 +45,7 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.targets.deployers.run import Run
 
 _GATES_DECIDED_BY_PEOPLE: Final = gates_where(lambda gate: gate.stops_deployment)
 _REVOCATION_REASONS: Final = frozenset(reason for gate in GATES.values() for reason in gate.revocations)
@@ -55,6 +56,14 @@ _NOT_A_REVOCATION: Final = (
     reasons.APPROVAL_EXPIRED,
     reasons.SCHEDULE_ENDED,
 )
+
+
+async def end_run(run: Run, phase: Phase, message: str) -> None:
+    """Write the final status of an execution, and report it as event, metric and audit record."""
+    now, generation = run.deps.clock.now(), run.promotion.metadata.generation
+    await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
+    run.announce(phase, message)
+    await trail.seal_promotion(run.deps, run.promotion)
 
 
 async def end_promotion(

@@ -89,7 +89,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import key_of
 from lockflight.workflow.runtime.slots import LONG_SECONDS
 from lockflight.workflow.runtime.state import RunningPromotion
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import read_same, write_status
 from lockflight.workflow.steps.refresh import with_next_steps
 from lockflight.workflow.targets.deployers.run import waits_for_deployer
 from lockflight.workflow.targets.health import check_health_before_start
@@ -109,9 +109,9 @@ _TRANSIENT_REASONS: Final = (
 async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
     """Reconcile a promotion once. Returns when to check again; None if only an event can help. Raises PortError."""
     phase = promotion.status.phase
-    if phase is None or not phase.executing or promotion.metadata.deletion_timestamp is not None:
+    if not promotion.status.is_executing or promotion.metadata.deletion_timestamp is not None:
         deps.executions.forget_paused(promotion.metadata.uid)
-    if phase is not None and phase.final:
+    if promotion.status.has_ended:
         await trail.seal_finished_promotion(deps, promotion)
         if promotion.status.observed_generation != promotion.metadata.generation:
             # Sign-offs bind to the observed generation, and can still be withdrawn after an abort that came too late.
@@ -120,7 +120,7 @@ async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
         return await monitor(deps, promotion)
     if promotion.metadata.deletion_timestamp is not None:
         return None
-    if phase is not None and phase.executing:
+    if promotion.status.is_executing:
         return await _resume(deps, promotion)
     if phase is Phase.AWAITING_VERIFICATION:
         return await external.reconcile_verification(deps, promotion, _executed_target(promotion))
@@ -609,8 +609,7 @@ async def _execute_running(
 async def _report_deleted_promotion(deps: Deps, promotion: Promotion) -> bool:
     """Report on the Environment if the promotion was deleted while it was being executed. Returns whether it was."""
     stack, name = promotion.metadata.namespace, promotion.metadata.name
-    current = await deps.hub.get("Promotion", stack, name)
-    if current is not None and current.metadata.uid == promotion.metadata.uid:
+    if await read_same(deps, promotion) is not None:
         return False
     log.warning("promotion deleted while it was being executed", promotion=name, namespace=stack)
     environment = deps.store.get(Environment, stack, promotion.spec.environment_ref.name)

@@ -30,10 +30,9 @@ from lockflight.policy.promotions.status_text import describe_components, join_n
 from lockflight.policy.promotions.waves import describe_waves, end_waves
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
-from lockflight.workflow.audit import trail
 from lockflight.workflow.promotions import canaries, external
 from lockflight.workflow.promotions.failure_log import keep_failure_log
-from lockflight.workflow.promotions.phases import finished_status, progress_conditions
+from lockflight.workflow.promotions.phases import end_run, progress_conditions
 from lockflight.workflow.targets.deployers.deployers import deploy, halt_tools
 from lockflight.workflow.targets.deployers.go_back import with_kept_fields
 from lockflight.workflow.targets.deployers.interrupted import (
@@ -416,7 +415,4 @@ async def _finish_remediation(
         phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
     kept_fields = describe_kept_fields(run.status)
     message = "; ".join(filter(None, [failure.message, *problems, outcome, kept, kept_fields, clusters]))
-    now, generation = run.deps.clock.now(), run.promotion.metadata.generation
-    await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
-    run.announce(phase, message)
-    await trail.seal_promotion(run.deps, run.promotion)
+    await end_run(run, phase, message)

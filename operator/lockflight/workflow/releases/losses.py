@@ -21,7 +21,6 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.fixes.losses import describe_losses
 from lockflight.policy.releases.fixes.undone_text import describe_values
 from lockflight.policy.releases.versions import runs_higher_version, version_order
-from lockflight.ports.operator import Severity
 from lockflight.workflow.changes.assess import read_revisions
 from lockflight.workflow.gates.gatherer import secrets_allowed
 from lockflight.workflow.plans.lost_values import find_lost_values
@@ -29,6 +28,7 @@ from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.value_layers import as_accepted, open_changes_of
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import warn_if_new
 
 _MAX_MESSAGE: Final = 2048
 
@@ -82,8 +82,8 @@ def with_losses(
 def warn_of_losses(deps: Deps, before: Release, after: Release) -> None:
     """Emit an event when the condition appears, or names something else."""
     old, new = (find(each.status.conditions, reasons.KEEPS_WHAT_RUNS) for each in (before, after))
-    if new is not None and (old is None or old.message != new.message):
-        deps.events.emit(after, Severity.WARNING, new.reason, new.message)
+    if new is not None:
+        warn_if_new(deps, after, old, new)
 
 
 def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:

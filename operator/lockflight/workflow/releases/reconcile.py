@@ -10,7 +10,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, StatedReason, Tier, condition, find, merge, shortened
+from lockflight.api.common import StatedReason, Tier, condition, find, merge, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import Meaning
 from lockflight.api.obstacles import MAX_OBSTACLES
@@ -86,7 +86,7 @@ from lockflight.workflow.rules.approvals import ask_rights, assign_trains
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import create, warn_if_new, write_status
 from lockflight.workflow.steps.refresh import with_next_steps
 from lockflight.workflow.supply_chain.artifacts import look_up_ahead
 from lockflight.workflow.supply_chain.reviews import seal_reading, source_request
@@ -184,9 +184,8 @@ async def set_promotable_condition(
     written = await write_status(deps, release, status, guarded=True)
     # Planning adds to the status, which must not count as a reason to plan again.
     deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped, lacks, of_values)))
-    # Each warning is emitted once, and not at every pass.
-    if text and (previous is None or previous.message != promotable.message):
-        deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
+    if text:
+        warn_if_new(deps, written, previous, promotable)
     return written
 
 
@@ -552,27 +551,21 @@ async def _create_automatic_promotions(
         if promotion.not_before is not None and promotion.not_before > deps.clock.now():
             retry_at = min(retry_at or promotion.not_before, promotion.not_before)
             continue
-        manifest = {
-            "apiVersion": API_VERSION,
-            "kind": "Promotion",
-            "metadata": {"name": promotion.name, "namespace": stack},
-            "spec": {
-                "releaseRef": {"name": release.metadata.name},
-                "environmentRef": {"name": promotion.environment},
-                **({"changeRequestRef": promotion.change.dump()} if promotion.change else {}),
-                **({"follows": promotion.follows.dump()} if promotion.follows else {}),
-            },
+        spec = {
+            "releaseRef": {"name": release.metadata.name},
+            "environmentRef": {"name": promotion.environment},
+            **({"changeRequestRef": promotion.change.dump()} if promotion.change else {}),
+            **({"follows": promotion.follows.dump()} if promotion.follows else {}),
         }
         try:
-            created = await deps.hub.create(manifest)
+            is_new = await create(deps, "Promotion", stack, promotion.name, spec)
         except PortError as error:
             deps.events.emit(
                 release, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, f"{promotion.environment}: {error}"
             )
             retry_at = deps.clock.now() + deps.options.plan_retry
             continue
-        if created is not None:
-            deps.store.put(created)
+        if is_new:
             deps.events.emit(
                 release,
                 Severity.NORMAL,
@@ -630,19 +623,12 @@ async def _create_draft(deps: Deps, release: Release, assessment: Assessment, ef
         reversals=assessment.reversals,
     )
     name = promotion_name(release.metadata.name, environment)
-    manifest = {
-        "apiVersion": API_VERSION,
-        "kind": "ChangeRequest",
-        "metadata": {"name": name, "namespace": stack},
-        "spec": spec.dump(),
-    }
     try:
-        created = await deps.hub.create(manifest)
+        is_new = await create(deps, "ChangeRequest", stack, name, spec.dump())
     except PortError as error:
         deps.events.emit(release, Severity.WARNING, reasons.DRAFT_REFUSED, f"a change for {environment}: {error}")
         return False
-    if created is not None:
-        deps.store.put(created)
+    if is_new:
         command = f"lockflight -n {stack} change submit {name}"
         message = f"{spec.type} change {name} for {environment}, submit it with: {command}"
         deps.events.emit(release, Severity.NORMAL, reasons.CHANGE_DRAFTED, message)

@@ -78,7 +78,7 @@ from lockflight.workflow.rules.chart_values import (
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import warn_if_new, write_status
 from lockflight.workflow.runtime.store import are_identical
 from lockflight.workflow.runtime.unreadable import trail_condition
 from lockflight.workflow.targets.access import selftest
@@ -192,31 +192,27 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     )
     approvals, approved = await environment_approvals(deps, environment, effective)
     status = _with_pasts(deps, environment, stage, promotions, rows, records.removals(name)).status.with_fields(
-        **(
-            {
-                "observed_generation": generation,
-                "conditions": merge(
-                    with_archive_condition(deps, environment, others),
-                    [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail, queries])],
-                ),
-                "inputs": entry_requirements(effective, calendar_of(deps, stack, effective)),
-                "outputs": exit_requirements(effective),
-                "targets": rows,
-                "fixes": None if root else await current_fixes(deps, environment, effective, rows),
-                "health": tuple(each for each in environment.status.health or () if each.application in known) or None,
-                "unreachable_clusters": unreachable_clusters(deps, environment, effective.spec.deployer),
-                "configuration": configuration,
-                "returning_values": last_returning_values(deps, environment),
-                "running": listed(running) or None,
-                "removed_targets": removed_targets(environment, promotions, (*rows, *copies)) or None,
-                "left_behind": tuple(left_behind) or None,
-                "unknown_targets": unknown_targets or None,
-                "known_names": names_to_remember(environment, names_for(deps, environment)),
-                "in_use": bool(needs),
-                "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
-            }
-            | approvals
-        )
+        observed_generation=generation,
+        conditions=merge(
+            with_archive_condition(deps, environment, others),
+            [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail, queries])],
+        ),
+        inputs=entry_requirements(effective, calendar_of(deps, stack, effective)),
+        outputs=exit_requirements(effective),
+        targets=rows,
+        fixes=None if root else await current_fixes(deps, environment, effective, rows),
+        health=tuple(each for each in environment.status.health or () if each.application in known) or None,
+        unreachable_clusters=unreachable_clusters(deps, environment, effective.spec.deployer),
+        configuration=configuration,
+        returning_values=last_returning_values(deps, environment),
+        running=listed(running) or None,
+        removed_targets=removed_targets(environment, promotions, (*rows, *copies)) or None,
+        left_behind=tuple(left_behind) or None,
+        unknown_targets=unknown_targets or None,
+        known_names=names_to_remember(environment, names_for(deps, environment)),
+        in_use=bool(needs),
+        used_by="; ".join(needs)[:_MAX_USED_BY] or None,
+        **approvals,
     )
     failed = _failed_migrations(deps, environment.with_fields(status=status), effective, promotions, records)
     status = status.with_fields(failed_migrations=tuple(failed) or None)
@@ -596,7 +592,7 @@ async def _update_status(
     access = tuple(sorted(undeclared_first[:MAX_TARGETS], key=_access_order))
     access_condition = _condition(deps, environment, access, len({(each.namespace, each.name) for each in programs}))
     listed = programs[:_MAX_PROGRAMS]
-    before = next((c for c in environment.status.conditions if c.type == access_condition.type), None)
+    before = find(environment.status.conditions, access_condition.type)
     previous = (environment.status.access, environment.status.programs)
     if (access, listed) == previous and before is not None and before.message == access_condition.message:
         return
@@ -607,8 +603,8 @@ async def _update_status(
     except ConflictError:
         # The status was modified concurrently; the next pass updates it.
         return
-    if access_condition.status == "False" and (before is None or before.message != access_condition.message):
-        deps.events.emit(environment, Severity.WARNING, access_condition.reason, access_condition.message)
+    if access_condition.status == "False":
+        warn_if_new(deps, environment, before, access_condition)
 
 
 def _condition(deps: Deps, environment: Environment, rows: Sequence[SubjectAccess], programs: int) -> Condition:

@@ -140,7 +140,7 @@ def _with_outcome(deps: ReadContext, use: StandardUse, change: ChangeRequest | N
     status = promotion.status
     if status.phase in _UNSUCCESSFUL or failed_watch(promotion) or use.outcome == "Failed":
         return use.with_fields(outcome="Failed")
-    has_ended = status.phase is not None and (status.phase.final or status.phase is Phase.AWAITING_SIGN_OFF)
+    has_ended = status.has_ended or status.phase is Phase.AWAITING_SIGN_OFF
     if not has_ended or is_watched(promotion):
         return use.with_fields(outcome="Running")
     is_known = status.verified_at is not None and not is_inconclusive(status.watch)

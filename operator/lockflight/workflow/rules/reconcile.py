@@ -80,7 +80,7 @@ from lockflight.workflow.rules.lookup import calendar_of, uses_of
 from lockflight.workflow.rules.unknown_names import environment_names
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.runtime.status import warn_if_new, write_status
 
 _MAX_LISTED = 64
 _STRICTEST_FIRST = (
@@ -121,25 +121,21 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
         state = _FreezeState(FreezePhase.NO_STACK, NearestSpans(None, None), _describe_no_stack(deps, freeze))
     ready = _freeze_is_ready(freeze, state, unplaced(freeze, found, now), now, selects=bool(selected))
     if ready.reason in (reasons.TRAIN_UNKNOWN, FreezePhase.NO_STACK):
-        _warn_of_invalid_freeze(deps, freeze, ready)
+        warn_if_new(deps, freeze, find(freeze.status.conditions, reasons.READY), ready)
     frozen = trains_frozen_condition(freeze, _frozen_trains(deps, freeze, now), freeze.status.conditions, now)
     transition = min(filter(None, (_next_transition(each, now) for _, each in states)), default=None)
     approvals, approved = await freeze_or_calendar_approvals(deps, freeze)
     status = freeze.status.with_fields(
-        **(
-            {
-                "observed_generation": generation,
-                "conditions": merge(freeze.status.conditions, [ready, *approved, *frozen]),
-                "phase": state.phase,
-                "active": _occurrence(state.around.current),
-                "next": _occurrence(state.around.next),
-                "next_transition": transition,
-                "environments": shown(selected, _MAX_LISTED),
-                "known_names": names_to_remember(freeze, found),
-                "affected": shown(_promotions_on_hold(deps, freeze), _MAX_LISTED),
-            }
-            | approvals
-        )
+        observed_generation=generation,
+        conditions=merge(freeze.status.conditions, [ready, *approved, *frozen]),
+        phase=state.phase,
+        active=_occurrence(state.around.current),
+        next=_occurrence(state.around.next),
+        next_transition=transition,
+        environments=shown(selected, _MAX_LISTED),
+        known_names=names_to_remember(freeze, found),
+        affected=shown(_promotions_on_hold(deps, freeze), _MAX_LISTED),
+        **approvals,
     )
     await write_status(deps, freeze, status)
     if approvals_to_lift(as_written(freeze)) and freeze.status.approvals:
@@ -265,12 +261,6 @@ def _frozen_trains(deps: Deps, freeze: FreezeWindow, now: datetime) -> list[str]
     return frozen
 
 
-def _warn_of_invalid_freeze(deps: Deps, freeze: FreezeWindow, ready: Condition) -> None:
-    before = find(freeze.status.conditions, reasons.READY)
-    if before is None or before.message != ready.message:
-        deps.events.emit(freeze, Severity.WARNING, ready.reason, ready.message)
-
-
 def _promotions_on_hold(deps: Deps, freeze: FreezeWindow) -> tuple[str, ...]:
     key = freeze_key(freeze)
     return tuple(
@@ -371,8 +361,8 @@ def _warn_of_frozen_trains(deps: Deps, calendar: ReleaseCalendar, conditions: Se
     """Emit an event for new frozen trains."""
     before = find(calendar.status.conditions, reasons.TRAINS_FROZEN)
     for now in conditions:
-        if now.status == "True" and (before is None or before.message != now.message):
-            deps.events.emit(calendar, Severity.WARNING, now.reason, now.message)
+        if now.status == "True":
+            warn_if_new(deps, calendar, before, now)
 
 
 def _sprints_trains_and_meeting(

@@ -23,6 +23,7 @@ from lockflight.ports.operator import Clock, Events, Leadership, Metrics, Notify
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
 from lockflight.ports.tool_settings import NoToolSettings, ToolSettings
 from lockflight.ports.tools import NoTools, Tools
+from lockflight.work_queue import first_of
 from lockflight.workflow.runtime.caches import PlanCache, RevisionCache
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.lookups import Lookups
@@ -180,12 +181,7 @@ class Deps:
 
     async def sleep_unless(self, event: asyncio.Event, duration: timedelta) -> bool:
         """Sleep for ``duration``, or until ``event`` is set. Returns whether it is set."""
-        waits = [asyncio.ensure_future(event.wait()), asyncio.ensure_future(self.clock.sleep(duration))]
-        try:
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for each in waits:
-                each.cancel()
+        await first_of(event.wait(), self.clock.sleep(duration))
         return event.is_set()
 
     @property

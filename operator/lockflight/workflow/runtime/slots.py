@@ -14,6 +14,7 @@ from typing import Final
 
 from lockflight.memory.large_work import LARGE_BYTES, byte_budget, deploying
 from lockflight.memory.places import Claim, Places, stepping_aside
+from lockflight.work_queue import first_of
 from lockflight.workflow.runtime.keys import Key
 
 LONG_SECONDS: Final = 1.0
@@ -236,12 +237,7 @@ class DeploymentSlots:
 async def _take_again(holder: _Holder, unless: asyncio.Event | None) -> None:
     if holder.has_slot:
         return
-    waits = [asyncio.ensure_future(each) for each in (holder.take(first=True), (unless or asyncio.Event()).wait())]
-    try:
-        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for each in waits:
-            each.cancel()
+    await first_of(holder.take(first=True), (unless or asyncio.Event()).wait())
     if not holder.has_slot:
         # It was aborted. The back-out asks anew.
         (holder.step_aside if holder.is_under_way else holder.leave)()

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import structlog
 
-from lockflight.api.common import Schema
+from lockflight.api.common import API_VERSION, Condition, Schema
 from lockflight.api.models import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.policy.approvals.replanning import Planned, with_replanning
@@ -14,6 +14,7 @@ from lockflight.policy.promotions.attesting import how_to_attest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.started import steps_while_running
 from lockflight.ports.errors import GoneError, PortError
+from lockflight.ports.operator import Severity
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key
 
@@ -110,11 +111,30 @@ async def read_again(deps: Deps, key: Key) -> None:
         deps.store.put(current)
 
 
+async def create(deps: Deps, kind: str, namespace: str, name: str, spec: Mapping[str, Any]) -> bool:
+    """Create an object and put it into the store. Returns False if it exists already. Raises PortError."""
+    metadata = {"name": name, "namespace": namespace}
+    created = await deps.hub.create({"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
+    if created is not None:
+        deps.store.put(created)
+    return created is not None
+
+
+async def read_same[T: Living](deps: Deps, obj: T) -> T | None:
+    """The object as the API server has it now; None if it was deleted, or created again. Raises PortError."""
+    current = await deps.hub.get(obj.kind, obj.metadata.namespace, obj.metadata.name)
+    return cast(T, current) if current is not None and current.metadata.uid == obj.metadata.uid else None
+
+
 async def fresh_promotion(deps: Deps, promotion: Promotion) -> Promotion:
     """The promotion as the API server has it now. Raises GoneError if it was deleted, or created again."""
-    meta = promotion.metadata
-    current = await deps.hub.get("Promotion", meta.namespace, meta.name)
-    if not isinstance(current, Promotion) or current.metadata.uid != meta.uid:
-        msg = f"promotion {meta.namespace}/{meta.name} was deleted"
+    if (current := await read_same(deps, promotion)) is None:
+        msg = f"promotion {promotion.metadata.namespace}/{promotion.metadata.name} was deleted"
         raise GoneError(msg)
     return current
+
+
+def warn_if_new(deps: Deps, obj: Living, before: Condition | None, warning: Condition) -> None:
+    """Emit a condition as an event, unless it had the same message before."""
+    if before is None or before.message != warning.message:
+        deps.events.emit(obj, Severity.WARNING, warning.reason, warning.message)

@@ -179,6 +179,10 @@ class Store:
         """All promotions of an application's releases."""
         return self.by_index(Promotion, Index.PROMOTIONS_OF_APPLICATION, namespace, application)
 
+    def promotions_into(self, stack: str, application: str, environment: str) -> tuple[Promotion, ...]:
+        """The promotions of an application into an environment. Those whose Release was deleted have no application."""
+        return self.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(application, environment))
+
     def others_into_target(self, asking: Promotion | Request) -> TargetPromotions:
         """The other promotions into the same target, including executing ones whose Release was deleted.
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final, cast
+from typing import Final
 
 import structlog
 
@@ -28,7 +28,8 @@ from lockflight.policy.audit.retention.copies import (
 from lockflight.policy.releases.groups import ended_at
 from lockflight.ports.audit import DocumentArchive
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, key_of, target_value
+from lockflight.workflow.runtime.keys import Index, key_of
+from lockflight.workflow.runtime.status import read_same
 
 log = structlog.get_logger()
 
@@ -155,9 +156,9 @@ class ChangeCopier:
             *store.by_index(Promotion, Index.PROMOTIONS_UNDER, stack, change.metadata.name),
         ]
         for deployment_record in deployment_records_of(change, release):
-            target = target_value(release.spec.application if release else "", deployment_record.name)
+            application = release.spec.application if release else ""
             for at in filter(None, (deployment_record.replaced_at, deployment_record.rolled_back_at)):
-                there = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target)
+                there = store.promotions_into(stack, application, deployment_record.name)
                 promotions += (each for each in there if _was_running(each, at))
         distinct = tuple({each.metadata.uid: each for each in promotions}.values())
         return ArchivedObjects.model_construct(release=release, promotions=distinct, changes=(change,))
@@ -176,8 +177,7 @@ class ChangeCopier:
 
     async def _whole[Trimmed: (Promotion, ChangeRequest)](self, obj: Trimmed) -> Trimmed:
         """Read the object again, because the store trims finished ones. If it is gone, return the trimmed one."""
-        current = await self.deps.hub.get(obj.kind, obj.metadata.namespace, obj.metadata.name)
-        return cast("Trimmed", current) if current is not None and current.metadata.uid == obj.metadata.uid else obj
+        return await read_same(self.deps, obj) or obj
 
 
 def _was_running(promotion: Promotion, at: datetime) -> bool:
