@@ -35,6 +35,7 @@ DEFAULT_CANDIDATE = "+0bd 09:00"
 DEFAULT_PRODUCTION = "+1bd 09:00"
 DEFAULT_PRODUCTION_FOR = "2bd"
 DEFAULT_BACK_MERGE = "120h"
+MAX_TIME_ZONES = 32
 EPOCH = "2024-01-01"
 """Recurrence rules of a calendar without sprints start on this Monday."""
 
@@ -479,6 +480,13 @@ class HotfixCount(Schema):
     )
 
 
+class TimeZoneUse(Schema):
+    """A time zone that the calendar has or had."""
+
+    name: Annotated[str, Field(max_length=64)] = Field(description="IANA time zone.")
+    until: Time | None = Field(None, description="When the next one came into force.")
+
+
 class ReleaseCalendarStatus(RuleStatus):
     """Current state and approvals. Gates evaluate only the spec."""
 
@@ -503,6 +511,9 @@ class ReleaseCalendarStatus(RuleStatus):
         (), description="Current or next period of each change window."
     )
     hotfixes: HotfixCount | None = Field(None, description="Hotfixes in production. Absent if there were none.")
+    time_zones: Annotated[tuple[TimeZoneUse, ...], Field(max_length=MAX_TIME_ZONES)] = Field(
+        (), description="Its time zones so far, oldest first. The CAB's minutes count each day in the one of its time."
+    )
     in_use: bool | None = Field(
         None, description="true: it cannot be deleted, because it is approved and approved environments follow it."
     )

@@ -121,3 +121,35 @@ async def test_minutes_list_the_reviews_of_the_day() -> None:
         in found
     )
     assert "No changes were reviewed on this day." in bank.read("cab", "minutes").stdout
+
+
+@pytest.mark.parametrize(
+    ("zone", "hour", "day_after"),
+    [("Pacific/Auckland", 15, "2026-12-31 12:00"), ("America/New_York", 3, "2026-12-30 18:00")],
+)
+async def test_a_new_time_zone_neither_moves_nor_loses_a_decision(zone: str, hour: int, day_after: str) -> None:
+    bank = Bank()
+    await bank.settle()
+    await bank.approve_rules()
+    for application in ("payments", "cards"):
+        await bank.ask(f"chg-{application}", await bank.build(application, "1.0.0"), schedule=SCHEDULE)
+
+    def decided() -> dict[int, set[str]]:
+        found = {day: bank.read("cab", "minutes", "--meeting", f"2026-12-{day}", "-o", "json") for day in range(28, 32)}
+        rows = {day: json.loads(result.stdout)["decisions"] for day, result in found.items()}
+        return {day: names for day in rows if (names := {each["change"] for each in rows[day] if "change" in each})}
+
+    await bank.until("2026-12-29", hour)
+    bank.decide("ChangeRequest", "payments", "chg-payments", *BOARD)
+    await bank.settle()
+    await bank.until("2026-12-30", 20)
+    await bank.edit_rule("ReleaseCalendar", "four-weekly", timeZone=zone)
+    await bank.approve_rules()
+    assert decided() == {29: {"chg-payments"}}
+    # In Berlin, December 30 has ended. In New York, December 31 has not begun.
+    await bank.until("2026-12-31", 3)
+    bank.decide("ChangeRequest", "payments", "chg-cards", *BOARD)
+    await bank.settle()
+    assert decided() == {29: {"chg-payments"}, 31: {"chg-cards"}}
+    for day, span in ((30, "midnight to midnight in Europe/Berlin"), (31, f"{day_after} to midnight in {zone}")):
+        assert f"from {span}" in bank.read("cab", "minutes", "--meeting", f"2026-12-{day}").stdout.replace("\\", "")

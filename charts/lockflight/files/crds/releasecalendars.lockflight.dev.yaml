@@ -1251,6 +1251,26 @@ spec:
                 - train
                 type: object
                 x-kubernetes-map-type: atomic
+              timeZones:
+                description: Its time zones so far, oldest first. The CAB's minutes
+                  count each day in the one of its time.
+                items:
+                  description: A time zone that the calendar has or had.
+                  properties:
+                    name:
+                      description: IANA time zone.
+                      maxLength: 64
+                      type: string
+                    until:
+                      description: When the next one came into force.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
               train:
                 description: Train of releases created now.
                 maxLength: 253

@@ -1,10 +1,11 @@
 """``cab``: agenda, decisions, and minutes of a meeting of the change advisory board."""
 
 import shlex
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from functools import partial
+from itertools import tee
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -12,6 +13,7 @@ import click
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.approvals.decide import DecisionOptions, condition_option, decide_on_changes, own_role_option
@@ -155,15 +157,16 @@ def _why_not_ready(change: ChangeRequest, now: datetime, zone: ZoneInfo) -> str:
 
 def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str, *, everywhere: bool) -> view.Agenda:
     stacks = app.visible_stacks() if everywhere else [app.namespace]
-    zone, places = _zone(app, root, stacks), [ALL_NAMESPACES] if everywhere and app.whereabouts.sees_all else stacks
-    return read_agenda(ServerListing(app, selector), places, root, _day(app, meeting, zone), zone)
+    for_zone, calendars = tee(_calendars(app, root, stacks))
+    zone, places = zone_of_calendars(for_zone), [ALL_NAMESPACES] if everywhere and app.whereabouts.sees_all else stacks
+    return read_agenda(ServerListing(app, selector), places, root, _day(app, meeting, zone), zone, calendars)
 
 
-def _zone(app: App, root: str, stacks: Sequence[str]) -> ZoneInfo:
-    """Return the time zone of the current stack's calendar, or else of the first stack that follows one."""
+def _calendars(app: App, root: str, stacks: Sequence[str]) -> Iterator[ReleaseCalendar]:
+    """Yield the calendars that the stacks follow, those of the current one first. They are read as they are needed."""
     current = app.chosen_namespace or app.api.namespace
     sessions = (replace(app, chosen_namespace=name) for name in sorted(stacks, key=lambda name: name != current))
-    return zone_of_calendars(
+    return (
         calendar
         for each in sessions
         for calendar in calendars_of_stack(each, None, root, list_all(each, Environment, each.namespace))
@@ -334,7 +337,7 @@ def _with_archived_changes(
     app: App, root: str, items: view.Agenda, archive: Archive, *, everywhere: bool
 ) -> tuple[view.Agenda, list[str]]:
     """Return the agenda with the archived changes of that day, and sentences on what the archive has lost."""
-    begin = datetime.combine(items.day, time(0), items.zone)
+    begin, end = items.begin, datetime.combine(items.day, time(0), items.zone) + timedelta(days=1)
     stacks: Iterable[str] = [app.namespace]
     if everywhere:
         # A stack of which the archive has nothing must not go unnoticed.
@@ -345,13 +348,11 @@ def _with_archived_changes(
     archived = [
         each
         for of_stack in files
-        for each in of_stack.objects(
-            lambda entry: bool(entry.changes) and overlaps(entry, begin, begin + timedelta(days=1))
-        )
+        for each in of_stack.objects(lambda entry: bool(entry.changes) and overlaps(entry, begin, end))
     ]
     changes = with_archived(ChangeRequest, items.all_changes, archived)
     lost = [text for of_stack in files for text in of_stack.lost(begin)]
-    return view.agenda(changes, items.all_rules, items.day, items.zone), lost
+    return view.agenda(changes, items.all_rules, items.day, items.zone, items.zone_before), lost
 
 
 def _change_names(changes: Sequence[ChangeRequest]) -> str:

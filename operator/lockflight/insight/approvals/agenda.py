@@ -6,7 +6,7 @@ for approval. To ratify an emergency change is to approve it afterward.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, tzinfo
+from datetime import UTC, date, datetime, time, tzinfo
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
@@ -46,13 +46,29 @@ class Agenda:
     all_changes: tuple[ChangeRequest, ...] = ()
     all_rules: tuple[Rule, ...] = ()
     """With ``all_changes``: everything that was read, since the minutes also cover what is no longer open."""
+    zone_before: ZoneInfo | None = None
+    """The time zone of the day before, if the calendar had another one then."""
+
+    @property
+    def begin(self) -> datetime:
+        """When the day begins: where the day before ends, so that a new time zone loses no hour."""
+        return datetime.combine(self.day, time(0), self.zone_before or self.zone)
+
+    def is_on_day(self, instant: datetime) -> bool:
+        return self.begin <= instant and instant.astimezone(self.zone).date() <= self.day
 
     @property
     def empty(self) -> bool:
         return not (self.to_decide or self.to_review or self.rules)
 
 
-def agenda(changes: Iterable[ChangeRequest], rules: Iterable[Rule], day: date, zone: ZoneInfo) -> Agenda:
+def agenda(
+    changes: Iterable[ChangeRequest],
+    rules: Iterable[Rule],
+    day: date,
+    zone: ZoneInfo,
+    zone_before: ZoneInfo | None = None,
+) -> Agenda:
     """The agenda for a day: everything that was raised by then and is still open."""
 
     def raised(change: ChangeRequest) -> bool:
@@ -72,6 +88,7 @@ def agenda(changes: Iterable[ChangeRequest], rules: Iterable[Rule], day: date, z
         tuple(rule for rule in all_rules if rule.status.how_to_approve and not rejection_of(rule)),
         raised_changes,
         all_rules,
+        zone_before,
     )
 
 

@@ -80,7 +80,7 @@ def decisions(items: Agenda) -> list[Decision]:
     for subject in (*items.all_changes, *items.all_rules):
         status = subject.status
         entries = status.attributed_approvals if isinstance(status, ChangeRequestStatus) else status.approvals
-        seen = [e for e in subject.status.observed if e.index < len(entries) and _on(e.at, items.zone) == items.day]
+        seen = [e for e in subject.status.observed if e.index < len(entries) and items.is_on_day(e.at)]
         words = decision_words(subject) if seen and isinstance(subject, ChangeRequest) else [e.choice for e in entries]
         recorded += (Decision(subject, entries[n], at, words[n], n) for n, at in times_of(seen).items())
     return sorted(recorded, key=lambda decision: decision.at)
@@ -101,20 +101,20 @@ def reviews(items: Agenda) -> list[Reviewed]:
         Reviewed(change, change.status.review[index], seen)
         for change in items.all_changes
         for index, seen in times_of(change.status.observed_reviews).items()
-        if index < len(change.status.review) and _on(seen.at, items.zone) == items.day
+        if index < len(change.status.review) and items.is_on_day(seen.at)
     ]
     return sorted(recorded, key=lambda row: row.seen.at)
 
 
 def deferred(items: Agenda, now: datetime) -> dict[str, tuple[ChangeRequest, list[str]]]:
     """Return the changes that the day left undecided, by UID, each with the people who had deferred it."""
-    if items.day > _on(now, items.zone):
+    if now < items.begin:
         return {}
     end = min(datetime.combine(items.day, time.max, items.zone), now)
     found = {}
     for change in items.all_changes:
         acts = [each for each in decision_acts(change) if each.index is not None and each.seen and each.seen.at <= end]
-        of_day = [each for each in acts if each.seen and _on(each.seen.at, items.zone) == items.day]
+        of_day = [each for each in acts if each.seen and items.is_on_day(each.seen.at)]
         # The deferral of a ratification is about the day on which it is made. Any other stops the change until it ends.
         is_open = _was_open(change, end)
         people = [each.who for each in (acts if is_open else of_day) if _is_deferral(change, each, end, of_day)]
@@ -148,10 +148,6 @@ def _waited_for_board(change: ChangeRequest, instant: datetime) -> bool:
     conditions = (each for each in status.approval_conditions or () if each.index in seen)
     is_unmet = any(each.ended_by is None or instant < (each.ended_at or instant) for each in conditions)
     return is_unmet or not had_approvals_at(change, instant)
-
-
-def _on(instant: datetime, zone: ZoneInfo) -> date:
-    return instant.astimezone(zone).date()
 
 
 def _condition_rows(decided: Iterable[Decision], zone: ZoneInfo) -> Iterator[tuple[str, str, str, str]]:
@@ -194,7 +190,7 @@ def dump_decision(decision: Decision) -> dict[str, object]:
 def gap_of_minutes(items: Agenda) -> str:
     """Return a sentence that says that changes of that day have moved to the archive; empty if none have."""
     environments = (each for each in items.all_rules if isinstance(each, Environment))
-    stacks = with_pruned_changes(environments, datetime.combine(items.day, time(0), items.zone))
+    stacks = with_pruned_changes(environments, items.begin)
     if not stacks:
         return ""
     command = "lockflight cab minutes -A" if stacks[1:] else f"lockflight -n {stacks[0]} cab minutes"
@@ -226,9 +222,10 @@ def minutes_document(  # noqa: PLR0913
         for c, people in deferred(items, now).values()
     ]
     changes = {d.subject.metadata.uid: d.subject for d in recorded if isinstance(d.subject, ChangeRequest)}
+    since = f"{items.begin.astimezone(zone):%Y-%m-%d %H:%M}" if items.zone_before else "midnight"
     return document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
-        f"{stacks}, from midnight to midnight in {zone.key}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
+        f"{stacks}, from {since} to midnight in {zone.key}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
         section("Not included", text(gap)) if gap else None,
         *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
         _deciders(recorded, reviewed),
@@ -298,7 +295,7 @@ def _removed_decisions(items: Agenda) -> Paragraph | None:
     names = [
         rule_name(rule)
         for rule in items.all_rules
-        if (removed := rule.status.removed_approvals) and items.day <= _on(removed.until, items.zone)
+        if (removed := rule.status.removed_approvals) and items.begin <= removed.until
     ]
     return text(f"Decisions of this day on {', '.join(names)} may be only in the audit trail.") if names else None
 

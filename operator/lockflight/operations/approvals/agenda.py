@@ -8,10 +8,12 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.models import RULE_MODELS, AnyObject, Rule
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.operations.common.objects import list_all
 from lockflight.operations.common.reading import readable_objects
 from lockflight.operations.common.session import Session
 lazy from lockflight.insight.approvals.agenda import agenda
+lazy from lockflight.policy.calendar.former_zones import zones_of_day
 
 if TYPE_CHECKING:
     from lockflight.insight.approvals.agenda import Agenda
@@ -45,9 +47,21 @@ class ServerListing:
         return objects
 
 
-def read_agenda(objects: ObjectLister, stacks: Sequence[str], root: str, day: date, zone: ZoneInfo) -> Agenda:
-    """The agenda of these stacks for a day. The rules in ``root`` apply to all stacks, so they are on every agenda."""
-    return agenda(objects.all(ChangeRequest, stacks), rules_of(objects, stacks, root), day, zone)
+def read_agenda(
+    objects: ObjectLister,
+    stacks: Sequence[str],
+    root: str,
+    day: date,
+    zone: ZoneInfo,
+    calendars: Iterable[ReleaseCalendar] = (),
+) -> Agenda:
+    """The agenda of these stacks for a day. The rules in ``root`` apply to all stacks, so they are on every agenda.
+
+    If ``zone`` is that of one of the stacks' ``calendars``, a past day has the zone that the calendar had then.
+    """
+    before, own = zones_of_day(calendars, day, zone)
+    changes, rules = objects.all(ChangeRequest, stacks), rules_of(objects, stacks, root)
+    return agenda(changes, rules, day, own, before if before.key != own.key else None)
 
 
 def rules_of(objects: ObjectLister, stacks: Sequence[str], root: str) -> list[Rule]:

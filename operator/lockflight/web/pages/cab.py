@@ -1,7 +1,7 @@
 """Renders the pages for a meeting of the change advisory board: the agenda, many decisions at once, and the minutes."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from typing import Any, Final
@@ -34,6 +34,7 @@ from lockflight.policy.supply_chain.scans.summary import scan_rows
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web import decisions
 from lockflight.web.decisions import Given, Unsent, Version
+from lockflight.web.pages.calendar import followed_calendars
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 from lockflight.web.waiting import request_of, rule_link
@@ -131,7 +132,7 @@ async def show(visit: Visit, unsent: Unsent | None = None, refused: str = "") ->
         raise web.HTTPBadRequest(text=f"The agenda has no state {state}: choose one of {', '.join(_STATES)}.")
     stacks = await _stacks(visit)
     objects = await visit.objects(stacks)
-    agenda = _agenda(visit, objects, stacks)
+    agenda = read_agenda(objects, stacks, visit.site.root, _day(visit), visit.zone)
     owing = [change for change in agenda.to_review if owes_ratification(change)]
     on_agenda = {change.metadata.uid: change for change in (*agenda.to_decide, *owing)}
     others = [c for c in agenda.all_changes if c.metadata.uid not in on_agenda and _decided_on(visit, c, agenda.day)]
@@ -291,13 +292,10 @@ async def minutes(visit: Visit) -> web.Response:
 
 async def minutes_of(visit: Visit) -> tuple[Document, view.Agenda]:
     """The minutes for ``day`` and ``stack`` in the address, and their agenda. Raises PortError."""
-    stacks = await _stacks(visit)
-    agenda = _agenda(visit, await visit.objects(stacks), stacks)
+    stacks, root = await _stacks(visit), visit.site.root
+    objects = await visit.objects(stacks)
+    agenda = read_agenda(objects, stacks, root, _day(visit), visit.zone, followed_calendars(objects, root, stacks))
     return minutes_document(agenda, visit.now, ", ".join(stacks)), agenda
-
-
-def _agenda(visit: Visit, objects: ReadableObjects, stacks: Sequence[str]) -> view.Agenda:
-    return read_agenda(objects, stacks, visit.site.root, _day(visit), visit.zone)
 
 
 def _day(visit: Visit) -> date:

@@ -30,6 +30,7 @@ from lockflight.policy.approvals.decisions import new_pattern_approvals, pattern
 from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.calendar import trains
 from lockflight.policy.calendar.boarding import calendar_key
+from lockflight.policy.calendar.former_zones import time_zones
 from lockflight.policy.calendar.freeze_overrides import aborting_freeze
 from lockflight.policy.calendar.freezes import (
     approvals_to_lift,
@@ -303,7 +304,9 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
         calendar_status = calendar_status.with_fields(past_trains=calendar.status.past_trains)
         message = f"{error}; no release train departs until this is fixed"
     hotfixes = deps.store.by_index(Release, Index.HOTFIXES_OF_CALENDAR, None, calendar_key(calendar))
-    calendar_status = calendar_status.with_fields(hotfixes=count_hotfixes(calendar, hotfixes))
+    calendar_status = calendar_status.with_fields(
+        hotfixes=count_hotfixes(calendar, hotfixes), time_zones=time_zones(calendar, now)
+    )
     ready_condition = condition(reasons.READY, ready, reason, message, generation=generation, now=now)
     approvals, approved = await freeze_or_calendar_approvals(deps, calendar, _problem_of_edit(calendar, now))
     approvals["in_use"] = (approvals["in_force"] is not None and _is_followed(deps, calendar)) or None
