@@ -13,7 +13,7 @@ from lockflight.insight.doctor.survey import ToolTarget
 from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.targets.deployers import argocd, flux
 from lockflight.policy.targets.deployers.objects import Site, for_cluster
-from lockflight.policy.targets.deployers.settings.installation import CONFIG, config_path, project_path, rights_to_read
+from lockflight.policy.targets.deployers.settings.installation import rights_to_read
 
 
 def tool_targets(
@@ -65,8 +65,6 @@ def tool_targets(
             tool=tool,
             is_installed=all(definitions),
             is_recent=len(schemas) == len(kinds) and (not is_argo_cd or argocd.pulls_artifacts(schemas[0])),
-            settings=read(config_path(site, CONFIG)) if is_argo_cd else {},
-            project=read(project_path(site, site.project)) if is_argo_cd else {},
             objects={kind: for_cluster(site, objects) for kind, objects in listed.items()},
             missing_rights=[
                 f"{user} may not {right['verb']} {right['resource']} in {right['namespace']}"

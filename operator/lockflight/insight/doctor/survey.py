@@ -155,10 +155,6 @@ class ToolTarget:
     tool: Tool
     is_installed: bool
     is_recent: bool
-    settings: Manifest
-    """The ConfigMap argocd-cm."""
-    project: Manifest
-    """Its AppProject."""
     objects: Mapping[ToolKind, Sequence[Manifest]]
     """The tool's objects, such as Applications, that are labeled for this target."""
     missing_rights: Sequence[str]
