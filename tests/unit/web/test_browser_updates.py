@@ -32,8 +32,11 @@ def put(api: KubeApi, background: Background) -> Put:
 
 
 def listening(page: Page) -> Page:
+    """Load the page again, and wait until it gets news. The first load is left before, as it may still connect."""
+    address = page.url
+    page.goto("about:blank")
     with page.expect_response("**/live?*"):
-        page.reload()
+        page.goto(address)
     return page
 
 
