@@ -25,7 +25,8 @@ from lockflight.cli.commands import Group
 from lockflight.cli.doctor.tool_settings import SettingsReader, argo_cd_sites
 from lockflight.cli.objects import parse
 from lockflight.cli.options import root_option
-from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeFinding, UpgradeLevel, findings
+from lockflight.insight.upgrade.finding import UpgradeFinding, UpgradeLevel
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from lockflight.operations.calendar.stop_names import readable_namespaces
 from lockflight.operations.common.errors import FAILED, CliError, ForbiddenError, NotFoundError
 from lockflight.operations.common.manifests import Manifest

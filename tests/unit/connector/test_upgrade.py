@@ -8,7 +8,8 @@ from click.testing import CliRunner
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.tickets import ChangeSystemUse, TicketRecord
 from lockflight.cli.main import cli
-from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeLevel, findings
+from lockflight.insight.upgrade.finding import UpgradeLevel
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from tests.fakes.clock import START
 from tests.unit.policy.builders import PLAN_DIGEST, approval, change
 

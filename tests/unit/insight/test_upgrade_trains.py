@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
-from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeFinding, UpgradeLevel, findings
+from lockflight.insight.upgrade.finding import UpgradeFinding, UpgradeLevel
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from lockflight.policy.calendar.boarding import assign_train
 from tests.unit.policy import builders as b
 

@@ -106,7 +106,7 @@ async def test_an_approved_change_keeps_its_plan_and_waits_once_there_is_a_final
     before, store = await fake.status("ChangeRequest", change), fake.process.store
     objects = [obj for kind in KINDS for obj in store.list(kind.model)]
     (unchecked,) = unchecked_removals(StackObjects(fake.stack, "lockflight-system", objects, fake.clock.now()))
-    assert (unchecked.about.metadata.name, LEDGER in unchecked.message) == (promotion, True)
+    assert (unchecked.subject, LEDGER in unchecked.message) == (f"Promotion {promotion}", True)
 
     fake.helm.mutate = _with_finalizer
     await fake.approve(change)

@@ -8,7 +8,6 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from lockflight.api import reasons
@@ -26,8 +25,9 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.formats import spellings
 from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.insight.upgrade.finding import UpgradeFinding, UpgradeLevel, attention, info
 from lockflight.insight.upgrade.patterns import compared_anew
-from lockflight.insight.upgrade.stops import WiderStop, new_waits, unchecked_removals, wider_stops
+from lockflight.insight.upgrade.stops import new_waits, unchecked_removals, wider_stops
 from lockflight.insight.upgrade.tickets import ticket_concerns
 from lockflight.insight.upgrade.trains import new_times
 from lockflight.insight.upgrade.waiting_releases import failure_concerns, waiting_releases, waits_for_values
@@ -61,31 +61,6 @@ _MAX_VALUES_FILE: Final = 1_048_576
 _LATER_KINDS: Final = frozenset({"ChangeSystem", "Cluster", "Notifier"})
 """The API server also refuses these if the installed version does not have them. They hold no decisions."""
 _END: Final = "end-of-the-file"
-
-
-class UpgradeLevel(StrEnum):
-    """How much a finding matters."""
-
-    ATTENTION = "Attention"
-    """Something will stop or not count, or could not be checked."""
-    INFO = "Info"
-
-
-@dataclass(frozen=True, slots=True)
-class UpgradeFinding:
-    """One thing to know before the upgrade."""
-
-    level: UpgradeLevel
-    reason: str
-    namespace: str
-    subject: str
-    """Kind and name."""
-    message: str
-    fix: str
-
-    def dump(self) -> dict[str, str]:
-        about = {"namespace": self.namespace, "subject": self.subject}
-        return {"level": self.level.value, "reason": self.reason, **about, "message": self.message, "fix": self.fix}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,7 +102,7 @@ def findings(installation: InstalledVersion, version: str, now: datetime) -> lis
         *_argo_cd(installation),
         *_operator(installation),
         *_target_clusters(installation, version),
-        *_tickets(installation),
+        *ticket_concerns(installation.objects, installation.root),
         *_wider_stops(installation, now),
         *_personal_notifiers(installation),
     ]
@@ -143,16 +118,15 @@ def findings(installation: InstalledVersion, version: str, now: datetime) -> lis
             found += _skipped_sign_offs(stack) if namespace != root else ()
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
             whole = StackObjects(namespace, root, [*objects, *shared], now)
-            found += map(_needs_attention, (*new_waits(whole), *failure_concerns(whole)))
-            found += (_about(s.about, UpgradeLevel.INFO, s.reason, s.message, s.fix) for s in unchecked_removals(whole))
+            found += (*new_waits(whole), *failure_concerns(whole), *unchecked_removals(whole))
             targets = installation.namespaces.get(namespace, ())
-            found += map(_needs_attention, waits_for_values(whole, targets, installation.values_files))
+            found += waits_for_values(whole, targets, installation.values_files)
         found += _older_stack_chart(namespace, objects, root, version)
         found += _standing_failures(objects)
         found += _exchanged_changes(namespace, objects, shared)
         found += _replanned_rollbacks(objects)
-        found += map(_needs_attention, compared_anew(filter(_is_open_change, objects), objects))
-        found += _train_times(objects, shared, now)
+        found += compared_anew(filter(_is_open_change, objects), objects)
+        found += new_times(objects, shared, now)
         for obj in objects:
             found += _deciders(obj, persons)
             if isinstance(obj, ChangeRequest):
@@ -162,14 +136,6 @@ def findings(installation: InstalledVersion, version: str, now: datetime) -> lis
             elif isinstance(obj, Environment):
                 found += _later_measurements(obj)
     return sorted(dict.fromkeys(found), key=lambda f: (f.level is UpgradeLevel.INFO, f.namespace, f.reason, f.subject))
-
-
-def _about(obj: AnyObject, level: UpgradeLevel, reason: str, message: str, fix: str) -> UpgradeFinding:
-    return UpgradeFinding(level, reason, obj.metadata.namespace, f"{obj.kind} {obj.metadata.name}", message, fix)
-
-
-def _needs_attention(stop: WiderStop) -> UpgradeFinding:
-    return _about(stop.about, UpgradeLevel.ATTENTION, stop.reason, stop.message, stop.fix)
 
 
 def _not_checked(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
@@ -208,15 +174,12 @@ def _as_stored(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
                 old = [each for _, each in spellings.below(path) if f'"{each.old}"' in json.dumps(spec)]
                 message = f"{', '.join(f'{each.old} is now {each.new}' for each in old)}; both keep working"
                 fix = "nothing; like any edit, a new spelling needs the object's approvals again"
-                yield _about(obj, UpgradeLevel.INFO, reasons.OLD_SPELLING, message, fix)
+                yield info(obj, reasons.OLD_SPELLING, message, fix)
 
 
 def _is_open_change(obj: AnyObject) -> bool:
     """Whether it is a change under which something may still be deployed."""
-    if not isinstance(obj, ChangeRequest):
-        return False
-    phase = obj.status.phase
-    return phase is None or not (phase.ended or phase is ChangePhase.REVIEW)
+    return isinstance(obj, ChangeRequest) and not obj.status.has_ended and obj.status.phase is not ChangePhase.REVIEW
 
 
 def _invalid_environments(stack: StackObjects) -> Iterator[UpgradeFinding]:
@@ -230,7 +193,7 @@ def _invalid_environments(stack: StackObjects) -> Iterator[UpgradeFinding]:
             fix = f"change it where it is maintained, or with kubectl -n {stack.stack} edit lfenv {name}"
             if problem == NO_STANDARD_CHANGES:
                 fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
-            yield _about(environment, UpgradeLevel.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
+            yield attention(environment, reasons.ENVIRONMENT_INVALID, problem, fix)
 
 
 def _skipped_sign_offs(stack: StackObjects) -> Iterator[UpgradeFinding]:
@@ -254,25 +217,14 @@ def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: date
         message = f"it will {outcome} under change {change.metadata.name}: {'; '.join(each.message for each in undone)}"
         reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else waiting_reason(undone)
         ways = describe_ways_on(release, undone, change)
-        yield _about(
-            release, UpgradeLevel.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}"
-        )
-
-
-def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[UpgradeFinding]:
-    for each in new_times(objects, shared, now):
-        meta, fix = each.release.metadata, "nothing, if the calendar is right"
-        if each.is_earlier:
-            fix += f"; otherwise, before the upgrade: lockflight -n {meta.namespace} hold {meta.name} --reason WHY"
-        yield _about(each.release, UpgradeLevel.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
+        yield attention(release, reason, message, ways if is_refused else f"after the upgrade, {ways}")
 
 
 def _wider_stops(installation: InstalledVersion, now: datetime) -> Iterator[UpgradeFinding]:
     # Without these, right names would look wrong.
     if not any(what in ("Environment", "Release", "ReleaseCalendar") for what, _ in installation.refused):
         objects, is_all = installation.objects, installation.stack is None
-        found = wider_stops(objects, installation.namespaces, installation.root, now, is_all=is_all)
-        yield from map(_needs_attention, found)
+        yield from wider_stops(objects, installation.namespaces, installation.root, now, is_all=is_all)
 
 
 def _personal_notifiers(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
@@ -281,7 +233,7 @@ def _personal_notifiers(installation: InstalledVersion) -> Iterator[UpgradeFindi
         if isinstance(each, Notifier) and each.spec.person and not each.status.accounts:
             message = f"it will only send what {each.spec.person} may read; their rights were not checked"
             fix = f"after the upgrade, see whether it is ready: kubectl -n {each.metadata.namespace} get lfntf"
-            yield _about(each, UpgradeLevel.INFO, reasons.PERSON_WITHOUT_RIGHTS, message, fix)
+            yield info(each, reasons.PERSON_WITHOUT_RIGHTS, message, fix)
 
 
 def _deciders(obj: AnyObject, persons: Persons) -> Iterator[UpgradeFinding]:
@@ -304,22 +256,17 @@ def _deciders(obj: AnyObject, persons: Persons) -> Iterator[UpgradeFinding]:
             continue
         if cause := persons.identify(name).cause:
             message = f"the decision as {role} will not count: {name} {cause.text}"
-            yield _about(
-                obj, UpgradeLevel.ATTENTION, reasons.DECIDER_NOT_A_PERSON, message, f"decide again: {cause.fix}"
-            )
+            yield attention(obj, reasons.DECIDER_NOT_A_PERSON, message, f"decide again: {cause.fix}")
 
 
 def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[UpgradeFinding]:
     """Failed evidence that an earlier version let its reporter replace without a reason."""
-    deployed: dict[str, list[Promotion]] = {}
-    for obj in objects:
-        if isinstance(obj, Promotion):
-            deployed.setdefault(obj.spec.release_ref.name, []).append(obj)
+    deployed = grouped((obj for obj in objects if isinstance(obj, Promotion)), lambda each: each.spec.release_ref.name)
     for release in objects:
         if not isinstance(release, Release) or release.status.legacy_evidence is not None:
             continue
         meta, status = release.metadata, release.status
-        accepted = release.status.excused_evidence(deployed.get(meta.name, ()))
+        accepted = release.status.excused_evidence(deployed[meta.name])
         upgraded = release.with_fields(status=status.with_fields(legacy_evidence=accepted))
         for (kind, by), last in {(entry.type, entry.by): entry for entry in status.evidence}.items():
             if last.result != "Failed" and any(failure.by == by for failure in standing_failures(upgraded, kind)):
@@ -328,7 +275,7 @@ def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[UpgradeFinding]
                 )
                 attest = f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} --result {last.result}"
                 fix = f"after the upgrade, as {by}: {attest} --reason WHY"
-                yield _about(release, UpgradeLevel.ATTENTION, reasons.FAILURE_STANDS, message, fix)
+                yield attention(release, reasons.FAILURE_STANDS, message, fix)
 
 
 def _exchanged_changes(
@@ -351,16 +298,14 @@ def _exchanged_changes(
         release, wanted = releases.get(change.spec.release), change.spec.replaces
         for held in held_candidates(release, wanted, releases) if release and wanted else ():
             message, fix = f"it will inherit the hold of {held.metadata.name}", f"{command} unhold {held.metadata.name}"
-            yield _about(
-                change, UpgradeLevel.ATTENTION, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}"
-            )
+            yield attention(change, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}")
         is_used_up = {each.environment for each in change.status.used_by if each.finished} >= {
             *change.spec.environments
         }
         if change.spec.release in stuck and not (is_unfit(change) or is_used_up):
             message = f"{stuck[change.spec.release]} is stuck, and may go on under this change"
             fix = f"if it must not, run {command} hold {change.spec.release} --reason WHY"
-            yield _about(change, UpgradeLevel.ATTENTION, reasons.AMBIGUOUS_CHANGE, message, fix)
+            yield attention(change, reasons.AMBIGUOUS_CHANGE, message, fix)
 
 
 def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[UpgradeFinding]:
@@ -387,7 +332,7 @@ def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[UpgradeFindin
             else:
                 message += ", and needs new approvals if that differs, which only the new operator can check"
             fix = f"after the upgrade, see lockflight -n {change.metadata.namespace} why {change.metadata.name}"
-            yield _about(change, UpgradeLevel.ATTENTION, reasons.PLAN_CHANGED, message, fix)
+            yield attention(change, reasons.PLAN_CHANGED, message, fix)
 
 
 def _statements(
@@ -419,13 +364,7 @@ def _statements(
             remedy = add_command(
                 statement.message, [completing_step(change, [statement]) if is_edit else submit_step(change)]
             )
-            yield _about(change, UpgradeLevel.ATTENTION, reasons.STATEMENT_MISSING, message, remedy)
-
-
-def _tickets(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
-    for each in ticket_concerns(installation.objects, installation.root):
-        level = UpgradeLevel.ATTENTION if each.closes_gate else UpgradeLevel.INFO
-        yield _about(each.about, level, each.reason, each.message, each.fix)
+            yield attention(change, reasons.STATEMENT_MISSING, message, remedy)
 
 
 def _running(promotion: Promotion) -> Iterator[UpgradeFinding]:
@@ -436,15 +375,14 @@ def _running(promotion: Promotion) -> Iterator[UpgradeFinding]:
     is_unrecorded = promotion.spec.action is Action.ROLLBACK and not any(each.made for each in status.components)
     outcome = "it may fail if it is interrupted" if is_unrecorded else "the new operator will continue it"
     fix = f"to avoid the interruption, wait until it ends: kubectl -n {meta.namespace} get promotions.lockflight.dev -w"
-    level = UpgradeLevel.ATTENTION if is_unrecorded else UpgradeLevel.INFO
-    yield _about(promotion, level, reasons.DEPLOYMENT_RUNNING, f"it is {status.phase}; {outcome}", fix)
+    finding = attention if is_unrecorded else info
+    yield finding(promotion, reasons.DEPLOYMENT_RUNNING, f"it is {status.phase}; {outcome}", fix)
 
 
 def _later_measurements(environment: Environment) -> Iterator[UpgradeFinding]:
     for rule, reach in waits_for_ranges(environment.spec):
-        yield _about(
+        yield (attention if reach > LONG_RANGE else info)(
             environment,
-            UpgradeLevel.ATTENTION if reach > LONG_RANGE else UpgradeLevel.INFO,
             reasons.MEASURES_LATER,
             f"spec.{rule} will wait {format_duration(reach)}, until its query's range covers only the new release",
             f"if that is too long, {SHORTEN_RANGE}",
@@ -565,12 +503,12 @@ def _target_clusters(installation: InstalledVersion, version: str) -> Iterator[U
             message = f"its chart cannot be judged, because {cause}. If it is older than {oldest}, {stop}"
             listing = f"helm --kube-context {cluster.metadata.name} list -n {root}"
             fix = f"see its version with {listing}; if it is older, run right after the operator's upgrade: {command}"
-            yield _about(cluster, UpgradeLevel.ATTENTION, reasons.NOT_CHECKED, message, fix)
+            yield attention(cluster, reasons.NOT_CHECKED, message, fix)
         elif hub < oldest or (hub == oldest and cluster.status.has_older_chart):
             message = f"its chart lockflight-target is older than {oldest}, so {stop}"
             fix = f"right after the operator's upgrade: {command}"
-            yield _about(cluster, UpgradeLevel.ATTENTION, reasons.POLICIES_NOT_ENFORCED, message, fix)
+            yield attention(cluster, reasons.POLICIES_NOT_ENFORCED, message, fix)
         elif hub < parse_chart_version(version) or cluster.status.has_older_chart:
             message = "its chart lockflight-target is one release behind, and keeps working"
             fix = f"afterwards, upgrade the stacks' charts in that cluster, and its own: {command}"
-            yield _about(cluster, UpgradeLevel.INFO, reasons.OLDER_CHART, message, fix)
+            yield info(cluster, reasons.OLDER_CHART, message, fix)

@@ -4,7 +4,6 @@ It runs this version's gates on the installed objects, and compares their reason
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
@@ -20,6 +19,7 @@ from lockflight.api.release_record import AdverseEvent
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import Effect
 from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.insight.upgrade.finding import UpgradeFinding, attention, info
 from lockflight.policy.approvals.pauses import forerunners, passed_on_by
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import freezes_for_target
@@ -62,17 +62,7 @@ _STOPS: Final = frozenset(
 """The reasons that an earlier version did not have, or gave in fewer cases."""
 
 
-@dataclass(frozen=True, slots=True)
-class WiderStop:
-    """A warning that an object will stop more, or will be stopped, after the upgrade."""
-
-    about: AnyObject
-    reason: str
-    message: str
-    fix: str
-
-
-def new_waits(stack: StackObjects) -> Iterator[WiderStop]:
+def new_waits(stack: StackObjects) -> Iterator[UpgradeFinding]:
     """The promotions that this version's gates stop for a reason that the installed operator has not given."""
     for s in stack.waiting_promotions():
         if s.release is None:
@@ -85,10 +75,10 @@ def new_waits(stack: StackObjects) -> Iterator[WiderStop]:
         fix = f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
         for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):
             if verdict.reason in _STOPS - known and not verdict.open:
-                yield WiderStop(promotion, verdict.reason, f"it will wait: {verdict.message}", fix)
+                yield attention(promotion, verdict.reason, f"it will wait: {verdict.message}", fix)
 
 
-def unchecked_removals(stack: StackObjects) -> Iterator[WiderStop]:
+def unchecked_removals(stack: StackObjects) -> Iterator[UpgradeFinding]:
     """The promotions that will wait if a custom resource that they remove holds data. Only its cluster can tell."""
     built_in = " ".join(BUILT_IN_KINDS.values()).split()
     for s in stack.waiting_promotions():
@@ -98,7 +88,7 @@ def unchecked_removals(stack: StackObjects) -> Iterator[WiderStop]:
         if custom and s.request.action is Action.DEPLOY:
             message = f"it removes {listed(custom)}, and will wait if that has a finalizer and is not stateless"
             fix = f"after the upgrade, see lockflight -n {s.stack} why {s.request.name}"
-            yield WiderStop(s.request.actual_promotion, reasons.NOT_CHECKED, message, fix)
+            yield info(s.request.actual_promotion, reasons.NOT_CHECKED, message, fix)
 
 
 def _events_for_change(stack: StackObjects, s: PartialInput, release: Release) -> Iterator[AdverseEvent]:
@@ -112,7 +102,7 @@ def _events_for_change(stack: StackObjects, s: PartialInput, release: Release) -
 
 def wider_stops(
     objects: Sequence[AnyObject], namespaces: Mapping[str, Sequence[str]], root: str, now: datetime, *, is_all: bool
-) -> Iterator[WiderStop]:
+) -> Iterator[UpgradeFinding]:
     """Yield the freezes, holds, and critical dates that will stop more. ``namespaces`` are the targets by stack.
 
     The names in a freeze or hold for all stacks are only judged if all stacks were read.
@@ -130,16 +120,16 @@ def wider_stops(
         yield from _new_dates(context, environment)
 
 
-def _wrong_names(context: ReadContext, stop: Stop) -> Iterator[WiderStop]:
+def _wrong_names(context: ReadContext, stop: Stop) -> Iterator[UpgradeFinding]:
     found = unplaced(stop, names_for(context, stop), context.now())
     if found is not None and found.mistakes:
         is_freeze = isinstance(stop, FreezeWindow) and stop.spec.train is None
         reason = reasons.FREEZE_UNPLACED if is_freeze else reasons.HOLD_UNPLACED
         message = f"{found.problem}: in UAT and Production, that will match all planned work"
-        yield WiderStop(stop, reason, message, f"correct it now, or after the upgrade run {remedies(found)}")
+        yield attention(stop, reason, message, f"correct it now, or after the upgrade run {remedies(found)}")
 
 
-def _new_dates(context: ReadContext, environment: Environment) -> Iterator[WiderStop]:
+def _new_dates(context: ReadContext, environment: Environment) -> Iterator[UpgradeFinding]:
     """Yield the critical dates that will newly apply: those of a waiting edit, and of calendars it does not follow."""
     stack, now, effective = environment.metadata.namespace, context.now(), effective_environment(context, environment)
     followed, target = calendar_of(context, stack, effective), Target(effective.name, effective.spec.tier, "")
@@ -167,6 +157,6 @@ def _new_dates(context: ReadContext, environment: Environment) -> Iterator[Wider
                 "have that edit undone or rejected" if followed else "name another calendar in its spec.calendarRef"
             )
             message = f"{dates} will stop planned work in it, although {cause}"
-            yield WiderStop(
+            yield attention(
                 environment, reasons.FREEZE_ACTIVE, message, f"nothing, if that is right; otherwise, {remedy}"
             )

@@ -1,7 +1,7 @@
 """Finds, for ``upgrade check``, what this version newly requires of a ChangeSystem (ServiceNow or Jira)."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
@@ -9,6 +9,7 @@ from lockflight.api.changesystem import ChangeSystem, ChangeSystemSpec, ServiceN
 from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
 from lockflight.api.standardchange import StandardChange
+from lockflight.insight.upgrade.finding import UpgradeFinding, attention, info
 from lockflight.policy.changes.ticket_roles import (
     JIRA_APPROVALS,
     JIRA_DRAFTS,
@@ -26,17 +27,7 @@ _AFTERWARDS: Final = "right after the upgrade"
 """The installed CRD does not have the new fields."""
 
 
-class Concern(NamedTuple):
-    """Something to know about a ChangeSystem or a change."""
-
-    about: AnyObject
-    closes_gate: bool
-    reason: str
-    message: str
-    fix: str
-
-
-def ticket_concerns(objects: Sequence[AnyObject], root: str) -> Iterator[Concern]:
+def ticket_concerns(objects: Sequence[AnyObject], root: str) -> Iterator[UpgradeFinding]:
     """Yield the concerns about the ChangeSystems in ``root``, and about the approvals relayed from them."""
     controls = [obj.spec.change_control for obj in objects if isinstance(obj, Environment)]
     in_use = {control.change_system_ref.name for control in controls if control and control.change_system_ref}
@@ -48,24 +39,26 @@ def ticket_concerns(objects: Sequence[AnyObject], root: str) -> Iterator[Concern
         if roles := unprovable_roles(spec):
             message = f"nothing says who holds the role {' or '.join(roles)}, so gate Ticket will be closed"
             fix = f"{_AFTERWARDS}, {how_to_name_members(spec, roles)}"
-            yield Concern(system, closes_gate=True, reason=reasons.TICKET_ROLES_UNPROVABLE, message=message, fix=fix)
+            yield attention(system, reasons.TICKET_ROLES_UNPROVABLE, message, fix)
         has_standard_changes = has_catalog and system.metadata.name in in_use
         if spec.type is SystemType.SERVICE_NOW:
             yield from _service_now(system, has_standard_changes=has_standard_changes)
-        for closes_gate, message, fix in (*_obstacles(spec, needs_transition=has_standard_changes), *_notes(system)):
-            yield Concern(system, closes_gate, reasons.CHANGE_SYSTEM_STRICTER, message, fix)
+        for message, fix in _obstacles(spec, needs_transition=has_standard_changes):
+            yield attention(system, reasons.CHANGE_SYSTEM_STRICTER, message, fix)
+        for message, fix in _notes(system):
+            yield info(system, reasons.CHANGE_SYSTEM_STRICTER, message, fix)
         for change in objects:
             if isinstance(change, ChangeRequest):
                 yield from _relayed_approvals(change, system)
 
 
-def _service_now(system: ChangeSystem, *, has_standard_changes: bool) -> Iterator[Concern]:
+def _service_now(system: ChangeSystem, *, has_standard_changes: bool) -> Iterator[UpgradeFinding]:
     """What earlier versions let pass: blackouts that they could not import, and standard changes without a template."""
     settings = system.spec.service_now or ServiceNowSettings()
     if has_standard_changes and not settings.creates_standard_changes:
         message = "standard changes will get no ticket, because ServiceNow approves those without a template unseen"
         fix = "add to its spec: serviceNow: {standardTemplate: SYS_ID}"
-        yield Concern(system, closes_gate=True, reason=reasons.STANDARD_TEMPLATE_MISSING, message=message, fix=fix)
+        yield attention(system, reasons.STANDARD_TEMPLATE_MISSING, message, fix)
     if settings.blackouts is None:
         return
     reason = reasons.BLACKOUTS_NOT_IMPORTED
@@ -73,27 +66,27 @@ def _service_now(system: ChangeSystem, *, has_standard_changes: bool) -> Iterato
     fix = f"let the account read cmn_schedule and cmn_other_schedule, too, and {_try_it(system)} --read-only"
     if warning is not None and warning.reason == reason:
         message = f"blackouts that cannot be read or understood will become freezes: {warning.message}"
-        yield Concern(system, closes_gate=True, reason=reason, message=message, fix=f"correct that, {fix}")
+        yield attention(system, reason, message, f"correct that, {fix}")
     else:
         message = (
             "freezes on floating days and fifth weekdays will be corrected, and parent and child schedules will be "
             "imported. If the account cannot read those, a freeze closes the environments"
         )
-        yield Concern(system, closes_gate=False, reason=reason, message=message, fix=fix)
+        yield info(system, reason, message, fix)
 
 
 def _try_it(system: ChangeSystem) -> str:
     return f"try it with this version: lockflight tickets check {system.metadata.name}"
 
 
-def _obstacles(spec: ChangeSystemSpec, *, needs_transition: bool) -> Iterator[tuple[bool, str, str]]:
+def _obstacles(spec: ChangeSystemSpec, *, needs_transition: bool) -> Iterator[tuple[str, str]]:
     holders = holders_of(spec, spec.default_role) if spec.default_role else None
     if spec.default_role and holders is not None and holders.is_default:
         message = f"defaultRole will only count for members of {' or '.join(holders.groups)}"
-        yield True, message, f"if others hold it, too, {_AFTERWARDS}, {how_to_name_members(spec, [spec.default_role])}"
+        yield message, f"if others hold it, too, {_AFTERWARDS}, {how_to_name_members(spec, [spec.default_role])}"
     if spec.jira is not None and spec.jira.standard_transition is None and needs_transition:
         message = "people will have to approve the tickets of standard changes, too"
-        yield True, message, f"{_AFTERWARDS}, add `standardTransition: NAME` to spec.jira"
+        yield message, f"{_AFTERWARDS}, add `standardTransition: NAME` to spec.jira"
     if spec.states is not None and spec.states.draft is None:
         known = (*_KNOWN_STATES[spec.type], *(each.group.casefold() for each in spec.roles))
         if own := [state for state in spec.states.open or () if state.casefold() not in known]:
@@ -101,15 +94,15 @@ def _obstacles(spec: ChangeSystemSpec, *, needs_transition: bool) -> Iterator[tu
                 f"people may decide in {', '.join(own)}, so the connector may no longer move tickets on from there"
             )
             fix = f"{_AFTERWARDS}, add `draft: [STATES]` to spec.states, with all open states in which nobody decides"
-            yield True, message, fix
+            yield message, fix
 
 
-def _notes(system: ChangeSystem) -> Iterator[tuple[bool, str, str]]:
+def _notes(system: ChangeSystem) -> Iterator[tuple[str, str]]:
     """Yield the warnings that cannot be checked without asking the change system."""
     spec = system.spec
     if spec.jira is not None and spec.jira.internal_plan is None:
         message = "only agents will see the plan of a new request, and no longer its approvers without a license"
-        yield False, message, f"to show it to all its customers, {_AFTERWARDS}, add `internalPlan: false` to spec.jira"
+        yield message, f"to show it to all its customers, {_AFTERWARDS}, add `internalPlan: false` to spec.jira"
     if spec.members is not None:
         return
     if spec.jira is None:
@@ -117,16 +110,16 @@ def _notes(system: ChangeSystem) -> Iterator[tuple[bool, str, str]]:
             "approvals will only count while the account can read sys_user_grmember. Approvers who may have chosen "
             "their own email address have to be in spec.people"
         )
-        yield False, message, f"{_try_it(system)} --read-only"
+        yield message, f"{_try_it(system)} --read-only"
         return
     message = 'gate Ticket will be closed unless the account may "Browse users and groups", and sees the field Flagged'
-    yield False, message, f"{_try_it(system)} --wait 0s, which creates a ticket and cancels it"
+    yield message, f"{_try_it(system)} --wait 0s, which creates a ticket and cancels it"
 
 
-def _relayed_approvals(change: ChangeRequest, system: ChangeSystem) -> Iterator[Concern]:
-    ticket, phase = current_ticket(change), change.status.phase
+def _relayed_approvals(change: ChangeRequest, system: ChangeSystem) -> Iterator[UpgradeFinding]:
+    ticket = current_ticket(change)
     is_checked = ticket is not None and ticket.reading is not None and ticket.reading.approvers is not None
-    if ticket is None or ticket.system != system.metadata.name or is_checked or (phase is not None and phase.ended):
+    if ticket is None or ticket.system != system.metadata.name or is_checked or change.status.has_ended:
         return
     latest = {(each.on_behalf_of, each.role): each for each in change.status.approvals if each.ticket == ticket.key}
     if approved := [key for key, entry in latest.items() if entry.decision == "Approved"]:
@@ -136,4 +129,4 @@ def _relayed_approvals(change: ChangeRequest, system: ChangeSystem) -> Iterator[
         fix = "nothing, if they do; otherwise request approval again"
         if waits:
             fix = f"nothing more starts until ChangeSystem {ticket.system} has spec.members. Then {fix}"
-        yield Concern(change, waits, reasons.CHANGE_SYSTEM_STRICTER, message, fix)
+        yield (attention if waits else info)(change, reasons.CHANGE_SYSTEM_STRICTER, message, fix)

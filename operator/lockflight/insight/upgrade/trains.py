@@ -5,31 +5,22 @@ Earlier versions kept the times that a train had when the release joined it, eve
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from datetime import datetime
 
+from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.insight.upgrade.finding import UpgradeFinding, attention
 from lockflight.policy.calendar.boarding import calendar_key, kept_train
 from lockflight.policy.calendar.on_train import Place, place_of
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import trains
 
 
-@dataclass(frozen=True, slots=True)
-class NewTimes:
-    """What changes for one release."""
-
-    release: Release
-    message: str
-    is_earlier: bool
-    """Whether it may enter UAT or production earlier than the installed version would let it."""
-
-
-def new_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[NewTimes]:
+def new_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[UpgradeFinding]:
     """Yield the new times of each release among the ``objects`` of one stack that has yet to go live."""
     calendars = [each for each in (*objects, *shared) if isinstance(each, ReleaseCalendar) and each.spec.sprint]
     environments = (each for each in objects if isinstance(each, Environment))
@@ -43,7 +34,7 @@ def new_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: da
                 yield from _of_place(place_of(release, calendar, now))
 
 
-def _of_place(place: Place) -> Iterator[NewTimes]:
+def _of_place(place: Place) -> Iterator[UpgradeFinding]:
     if (before := place.recorded) is None:
         return
     after, zone = kept_train(place.calendar, before, place.now), trains(place.calendar).zone
@@ -59,5 +50,7 @@ def _of_place(place: Place) -> Iterator[NewTimes]:
             for what, (old, new) in changed.items()
         )
         message = f"it will follow the times of train {after.name} in calendar {calendar_key(place.calendar)}: {listed}"
-        is_earlier = after.candidate < before.candidate or after.production < before.production
-        yield NewTimes(place.release, message, is_earlier)
+        meta, fix = place.release.metadata, "nothing, if the calendar is right"
+        if after.candidate < before.candidate or after.production < before.production:
+            fix += f"; otherwise, before the upgrade: lockflight -n {meta.namespace} hold {meta.name} --reason WHY"
+        yield attention(place.release, reasons.TRAIN_TIMES_CHANGE, message, fix)

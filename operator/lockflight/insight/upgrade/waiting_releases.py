@@ -16,7 +16,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.insight.steps.stack_objects import StackObjects
-from lockflight.insight.upgrade.stops import WiderStop
+from lockflight.insight.upgrade.finding import UpgradeFinding, attention
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.dead_end_steps import normal_change_step
@@ -36,13 +36,13 @@ from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.plans.value_layers import layers_of
 
 
-def failure_concerns(stack: StackObjects) -> Iterator[WiderStop]:
+def failure_concerns(stack: StackObjects) -> Iterator[UpgradeFinding]:
     """What will wait although no promotion may exist for it yet."""
     yield from _without_checks(stack)
     yield from _standard_changes(stack)
 
 
-def _without_checks(stack: StackObjects) -> Iterator[WiderStop]:
+def _without_checks(stack: StackObjects) -> Iterator[UpgradeFinding]:
     """The environments of tier SystemTest in which the last deployment of an application had nothing to run."""
     for name, effective in stack.effective_environments.items():
         spec, environment = effective.spec, effective.environment
@@ -56,10 +56,10 @@ def _without_checks(stack: StackObjects) -> Iterator[WiderStop]:
                 "add a Helm test to the chart, or a Job or an external check to spec.exit.verification: "
                 f"kubectl -n {stack.stack} edit lfenv {name}"
             )
-            yield WiderStop(environment, reasons.UPSTREAM_NOT_PASSED, message, fix)
+            yield attention(environment, reasons.UPSTREAM_NOT_PASSED, message, fix)
 
 
-def _standard_changes(stack: StackObjects) -> Iterator[WiderStop]:
+def _standard_changes(stack: StackObjects) -> Iterator[UpgradeFinding]:
     """The open standard changes that would bring failed evidence to production."""
     productions = {name for name, each in stack.effective_environments.items() if each.spec.tier is Tier.PRODUCTION}
     for change in stack.store.list(ChangeRequest, stack.stack):
@@ -72,7 +72,7 @@ def _standard_changes(stack: StackObjects) -> Iterator[WiderStop]:
         bases = bases_brought(release, stack.store.siblings(stack.stack, release.spec.application), ahead)
         if kinds := join_names(each.type for build in (release, *bases) for each in failed_evidence(build)):
             message = f"it will no longer cover {release.metadata.name}, which has failed evidence ({kinds})"
-            yield WiderStop(
+            yield attention(
                 change, reasons.PATTERN_EXCEEDED, message, normal_change_step(change, message).command or ""
             )
 
@@ -112,8 +112,8 @@ def waiting_releases(
 
 
 def _may_deploy(change: ChangeRequest, stack: str) -> bool:
-    phase, spec = change.status.phase, change.spec
-    is_open = phase is None or not (phase.ended or phase is ChangePhase.REVIEW)
+    status, spec = change.status, change.spec
+    is_open = not status.has_ended and status.phase is not ChangePhase.REVIEW
     return is_open and not spec.removes and bool(spec.releases or (spec.release and change.metadata.namespace == stack))
 
 
@@ -130,7 +130,7 @@ _MAX_VALUES_FILE: Final = 1_048_576
 
 def waits_for_values(
     stack: StackObjects, namespaces: Iterable[str], files: Mapping[tuple[str, str, str], str]
-) -> Iterator[WiderStop]:
+) -> Iterator[UpgradeFinding]:
     """Yield the promotions that may wait for values. ``namespaces`` are the stack's targets.
 
     ``files`` are texts from ConfigMaps, by namespace, name, and key.
@@ -152,11 +152,11 @@ def waits_for_values(
         for lost in lost_values(replace(layers, sources=read)):
             if lost.stops(is_emergency=serves_emergency(s)):
                 fix = ways_on_from(lost, s.objects.bulk_change or s.change)
-                yield WiderStop(s.request.actual_promotion, lost.reason, f"it will wait: {lost.problem}", fix)
+                yield attention(s.request.actual_promotion, lost.reason, f"it will wait: {lost.problem}", fix)
         if unread := join_names((each.title for each in sources if each not in read), 4):
             message = (
                 f"this check has not read {unread}. The promotion will wait if shared Secrets set the same value, or "
                 "if it is a fix that drops values, or whose values are all overridden"
             )
             fix = f"see lockflight -n {s.stack} values {s.release.metadata.name} --env {s.effective.name}"
-            yield WiderStop(s.request.actual_promotion, reasons.NOT_CHECKED, message, fix)
+            yield attention(s.request.actual_promotion, reasons.NOT_CHECKED, message, fix)
