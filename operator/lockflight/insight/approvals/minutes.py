@@ -21,6 +21,7 @@ from lockflight.insight.approvals.agenda import Agenda, is_to_decide, rule_name
 from lockflight.insight.changes.coverage import covered_table
 from lockflight.insight.common.document import Document, Paragraph, Section, document, section, table, text
 from lockflight.insight.common.document_gaps import describe_gap, with_pruned_changes
+from lockflight.insight.common.wording import timestamp
 from lockflight.policy.approvals.answers import open_deferrals
 from lockflight.policy.approvals.conditions import author_of, condition_of, describe_end, remark_of, state_of_condition
 from lockflight.policy.approvals.counted import describe_count, describe_count_at, had_approvals_at
@@ -52,9 +53,9 @@ class Decision:
     subject: ChangeRequest | Rule
     entry: Approval
     seen: Seen
-    word: str = ""
+    word: str
     """What people call the decision, if that differs from its stored choice, such as Ratified for Approved."""
-    index: int = 0
+    index: int
     """Its place in ``status.approvals``."""
 
     @property
@@ -181,10 +182,10 @@ def dump_decision(decision: Decision) -> dict[str, object]:
     meta, is_change = decision.subject.metadata, isinstance(decision.subject, ChangeRequest)
     subject = {"change": meta.name} if is_change else {"rule": f"{decision.subject.kind}/{meta.name}"}
     entry = decision.entry
-    parts = {"called": decision.word or entry.choice, "condition": condition_of(entry), "remark": remark_of(entry)}
-    parts["notBefore"] = f"{earliest:%Y-%m-%dT%H:%M:%SZ}" if (earliest := decision.seen.not_before) else None
+    parts = {"called": decision.word, "condition": condition_of(entry), "remark": remark_of(entry)}
+    parts["notBefore"] = timestamp(decision.seen.not_before)
     known = {name: part for name, part in parts.items() if part}
-    return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **entry.dump(), **known}
+    return {"namespace": meta.namespace, **subject, "at": timestamp(decision.at), **entry.dump(), **known}
 
 
 def gap_of_minutes(items: Agenda) -> str:
@@ -227,7 +228,7 @@ def minutes_document(  # noqa: PLR0913
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
         f"{stacks}, from {since} to midnight in {zone.key}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
         section("Not included", text(gap)) if gap else None,
-        *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
+        section("Attendance", table(("Name", "Present"), attendance, "")) if attendance else None,
         _deciders(recorded, reviewed),
         section(
             "Decisions",

@@ -8,6 +8,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.insight.common.wording import timestamp
 from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, change_uid
 from lockflight.policy.history.outcomes import Outcomes
 
@@ -107,12 +108,8 @@ def dump(entry: Entry) -> dict[str, object]:
     return {
         "what": entry.kind.value,
         "title": entry.title,
-        "start": _z(entry.start),
-        "end": _z(entry.end) if entry.end else None,
+        "start": timestamp(entry.start),
+        "end": timestamp(entry.end),
         "detail": entry.detail,
         "uid": entry.uid,
     }
-
-
-def _z(when: datetime) -> str:
-    return f"{when.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"

@@ -8,7 +8,7 @@ built after the cut-off, and asks to replace the candidate. A ``Way`` is what a 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta
 from enum import StrEnum
 from functools import cached_property, partial
 from heapq import merge
@@ -44,6 +44,7 @@ from lockflight.insight.calendar.train_progress import (
     state_of_promotion,
 )
 from lockflight.insight.calendar.train_steps import AFTER_TROUBLE, TrainStep, Way
+from lockflight.insight.common.wording import timestamp
 from lockflight.insight.promotions.headline import Headline, Tone, not_yet
 from lockflight.insight.rules.rule import describe_versions
 from lockflight.policy.calendar.boarding import calendar_key
@@ -276,7 +277,7 @@ class TrainView:
         return {
             "calendar": self.calendar,
             "train": self.train.dump(),
-            "dates": [{"event": each.event.value, "at": _iso(each.at)} for each in self.milestones],
+            "dates": [{"event": each.event.value, "at": timestamp(each.at)} for each in self.milestones],
             "frozen": self.frozen,
             "unapproved": self.unapproved,
             **({"stops": [_stop_data(each) for each in self.stops]} if self.stops else {}),
@@ -288,8 +289,8 @@ class TrainView:
                     "title": row.title,
                     "type": row.type,
                     "phase": row.phase,
-                    "start": _iso(row.start),
-                    "end": _iso(row.end),
+                    "start": timestamp(row.start),
+                    "end": timestamp(row.end),
                     "waitsFor": row.waits_for,
                 }
                 for row in self.others
@@ -314,15 +315,15 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
             {
                 "environment": each.environment,
                 "now": each.is_due,
-                "by": _iso(each.by),
+                "by": timestamp(each.by),
                 "who": each.step.who,
                 "what": each.step.what,
                 "step": each.step.dump(),
             }
             for each in row.missing
         ],
-        "actBy": _iso(row.act_by),
-        "start": _iso(row.start),
+        "actBy": timestamp(row.act_by),
+        "start": timestamp(row.start),
         "change": row.change,
         **row.progress.data(),
         **({"heldUpBy": row.held_up_by.release} if row.held_up_by else {}),
@@ -330,10 +331,6 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         **({"fate": row.outcome.dump()} if row.outcome else {}),
         **({"earlier": [each.dump() for each in row.earlier]} if row.earlier else {}),
     }
-
-
-def _iso(when: datetime | None) -> str | None:
-    return f"{when.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if when is not None else None
 
 
 class NoSuchTrain(ValueError):  # noqa: N818
@@ -393,7 +390,7 @@ class StackContent:
     releases: Sequence[Release] = ()
     promotions: Sequence[Promotion] = ()
     changes: Sequence[ChangeRequest] = ()
-    freezes: Sequence[Any] = field(default=())
+    freezes: Sequence[FreezeWindow] = ()
     environments: Sequence[Environment] = ()
     needs_forecasts: bool = field(default=True, kw_only=True)
     """False skips forecasts, and calls each waiting release on track. That suffices to list the passengers."""
@@ -406,6 +403,11 @@ class StackContent:
         default=lambda release: [each.name for each in release.status.environments], kw_only=True
     )
     """Returns the environments in which a release has been. Callers with shortened releases supply their own."""
+
+    @cached_property
+    def production(self) -> list[str]:
+        """The names of its environments of tier Production."""
+        return [name for name, each in self.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
 
     @cached_property
     def outcomes(self) -> Outcomes:
@@ -490,24 +492,19 @@ def _unapproved(calendar: ReleaseCalendar) -> str | None:
     return f"calendar {calendar_key(calendar)} was changed and is not approved yet ({summary}): {effect}"
 
 
-def _production(content: StackContent) -> list[str]:
-    return [name for name, each in content.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
-
-
 def possible_passengers(
     calendar: ReleaseCalendar, train: TrainStatus, content: StackContent, now: datetime
 ) -> Iterator[list[Place]]:
     """For each application, the releases from which the view chooses. Raises InvalidTime."""
-    production = _production(content)
     stops, by_application = tuple(stops_in_force(content.freezes)), attrgetter("spec.application")
 
     def names_of(release: Release) -> list[str]:
-        environments = (content.gates.effective_environments[name] for name in production if stops)
+        environments = (content.gates.effective_environments[name] for name in content.production if stops)
         return [name for each in environments for name in each.names_of(release)]
 
     for _, releases in groupby(sorted(content.releases, key=by_application), key=by_application):
         places = [place_of(each, calendar, now, stops, names_of(each)) for each in releases]
-        yield _listed(train, content, places, production)
+        yield _listed(train, content, places)
 
 
 def passengers_of(
@@ -520,16 +517,14 @@ def passengers_of(
 
 
 def _of_application(train: TrainStatus, content: StackContent, places: Sequence[Place]) -> list[Passenger]:
-    production = _production(content)
-
     def rows_of(chosen: Iterable[Place]) -> list[tuple[Place, Passenger]]:
-        return [(each, _with_progress(train, content, each, name)) for each in chosen for name in production]
+        return [(each, _with_progress(train, content, each, name)) for each in chosen for name in content.production]
 
     early = rows_of(each for each in places if not takes_train(each.release))
     remaining = [each for each in places if takes_train(each.release) and not _is_overtaken(train, content, each)]
     on_board: list[Passenger] = []
     while remaining and not on_board:
-        candidates = _candidates(train, remaining, content, production)
+        candidates = _candidates(train, remaining, content)
         for place, row in rows_of(candidates):
             if _goes_before(row, place, train):
                 early.append((place, row))
@@ -551,19 +546,19 @@ def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bo
 
     An ordinary release with a change or a promotion is still listed, because somebody has to take it off the train.
     """
-    release, production = place.release, _production(content)
+    release = place.release
     name, application, own = release.metadata.name, release.spec.application, version_order(release.spec.version)
-    environments = (each for each in content.environments if each.metadata.name in production)
+    environments = (each for each in content.environments if each.metadata.name in content.production)
     running = [target for each in environments for target in each.targets_of(application)]
     if not running or any(version_order(each.version) <= own for each in running):
         return False
-    if _has_started(content, release, production):
+    if _has_started(content, release):
         return False
     changes = content.changes_by_release.get(name, ())
-    if _is_meant(release, content, production) and not _may_go_before(release, changes):
+    if _is_meant(release, content) and not _may_go_before(release, changes):
         return False
     return any(
-        deployment_record.name in production and deployment_record.deployed_at < train.production_until
+        deployment_record.name in content.production and deployment_record.deployed_at < train.production_until
         for other in content.releases
         if other.spec.application == application and version_order(other.spec.version) > own
         for deployment_record in other.status.environments
@@ -639,34 +634,32 @@ def _is_blocked_by_group(row: Passenger) -> bool:
     return blocked is not None and blocked.verdict.reason == COMPANION_NOT_READY and not row.stops
 
 
-def _listed(
-    train: TrainStatus, content: StackContent, places: Sequence[Place], production: Sequence[str]
-) -> list[Place]:
+def _listed(train: TrainStatus, content: StackContent, places: Sequence[Place]) -> list[Place]:
     """Of the releases of one application, those that are on the train, have missed it, or are offered for it."""
     listed = [each for each in places if each.has_boarded(train) or each.has_missed(train)]
     listed += [
         each
-        for each in _not_overtaken(content, places, production)
+        for each in _not_overtaken(content, places)
         if each.recorded is not None
         and not (each.has_boarded(train) or each.has_missed(train))
         and each.is_offered_for(train)
-        and _was_left_behind(content, each, production)
+        and _was_left_behind(content, each)
     ]
     late = [each.release for each in places if each.recorded is not None and each.recorded.replaces]
-    listed = [each for each in listed if takes_train(each.release) or _was_tried(content, each.release, production)]
+    listed = [each for each in listed if takes_train(each.release) or _was_tried(content, each.release)]
     return [each for each in listed if successor_of(each.release, late) is None]
 
 
-def _was_tried(content: StackContent, release: Release, production: Sequence[str]) -> bool:
+def _was_tried(content: StackContent, release: Release) -> bool:
     """Whether the release is a scheduled one, and its deployment to production has begun."""
-    return _is_scheduled(release) and _has_started(content, release, production)
+    return _is_scheduled(release) and _has_started(content, release)
 
 
-def _has_started(content: StackContent, release: Release, production: Sequence[str]) -> bool:
+def _has_started(content: StackContent, release: Release) -> bool:
     """Whether its deployment to production has begun. Its deployment record outlasts the promotion."""
-    has_deployment_record = any(name in production for name in content.deployment_records_of(release))
+    has_deployment_record = any(name in content.production for name in content.deployment_records_of(release))
     return has_deployment_record or any(
-        each.status.execution for each in _into(content, release.metadata.name, production)
+        each.status.execution for each in _into(content, release.metadata.name, content.production)
     )
 
 
@@ -674,26 +667,28 @@ def _is_scheduled(release: Release) -> bool:
     return release.spec.type in (None, ReleaseType.SCHEDULED)
 
 
-def _not_overtaken(content: StackContent, places: Sequence[Place], production: Sequence[str]) -> Sequence[Place]:
+def _not_overtaken(content: StackContent, places: Sequence[Place]) -> Sequence[Place]:
     """Return the releases higher than all that have been in production; none if the service was removed from it."""
     went_live = [
         version_order(each.release.spec.version)
         for each in places
-        if any(row.name in production and row.verified_at for row in each.release.status.environments)
+        if any(row.name in content.production and row.verified_at for row in each.release.status.environments)
     ]
     if not went_live:
         return places
     application = places[0].release.spec.application
-    runs = any(each.targets_of(application) for each in content.environments if each.metadata.name in production)
+    runs = any(
+        each.targets_of(application) for each in content.environments if each.metadata.name in content.production
+    )
     highest = max(went_live)
     return [each for each in places if runs and version_order(each.release.spec.version) > highest]
 
 
-def _was_left_behind(content: StackContent, place: Place, production: Sequence[str]) -> bool:
+def _was_left_behind(content: StackContent, place: Place) -> bool:
     """Whether it was dropped or was on its way to production, and has neither been tried there nor rejected."""
     release, environments = place.release, content.gates.effective_environments
     name, late_tiers = release.metadata.name, (Tier.UAT, Tier.PRODUCTION)
-    if _has_started(content, release, production) or any(_rejections(content, release)):
+    if _has_started(content, release) or any(_rejections(content, release)):
         return False
     if place.recorded is not None and place.drop_from(place.recorded) is not None:
         return True
@@ -711,9 +706,7 @@ def _goes_before(row: Passenger, place: Place, train: TrainStatus) -> bool:
     return row.standing is not Standing.MISSED and row.start is not None and row.start < opens
 
 
-def _candidates(
-    train: TrainStatus, places: Sequence[Place], content: StackContent, production: Sequence[str]
-) -> list[Place]:
+def _candidates(train: TrainStatus, places: Sequence[Place], content: StackContent) -> list[Place]:
     """The releases of one application that are meant for production; if there are none yet, the most advanced one."""
 
     def progress(place: Place) -> tuple[bool, bool, int, Any]:
@@ -728,32 +721,32 @@ def _candidates(
             version_order(release.spec.version),
         )
 
-    viable = [each for each in places if not _gives_way(each.release, places, content, production)]
-    return [each for each in viable if _is_meant(each.release, content, production)] or [max(viable, key=progress)]
+    viable = [each for each in places if not _gives_way(each.release, places, content)]
+    return [each for each in viable if _is_meant(each.release, content)] or [max(viable, key=progress)]
 
 
-def _gives_way(release: Release, places: Sequence[Place], content: StackContent, production: Sequence[str]) -> bool:
+def _gives_way(release: Release, places: Sequence[Place], content: StackContent) -> bool:
     """Whether it lacks a hotfix and was never tried in production, and a higher version on the train has the hotfix."""
 
     def lacks_hotfix(candidate: Release) -> bool:
         return any(each.gate == VERSION and not each.waits for each in candidate.status.obstacles or ())
 
-    if not lacks_hotfix(release) or _has_started(content, release, production):
+    if not lacks_hotfix(release) or _has_started(content, release):
         return False
     own = version_order(release.spec.version)
     return any(version_order(each.release.spec.version) > own and not lacks_hotfix(each.release) for each in places)
 
 
-def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
+def _is_meant(release: Release, content: StackContent) -> bool:
     """Whether the release is meant for production: it has a promotion there, or an open change for it."""
     name = release.metadata.name
-    promotions = _into(content, name, production)
-    has_only_deployment_record = not promotions and _has_started(content, release, production)
+    promotions = _into(content, name, content.production)
+    has_only_deployment_record = not promotions and _has_started(content, release)
     promoted = has_only_deployment_record or any(
         p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in promotions
     )
     changes = content.changes_by_release.get(name, ())
-    return promoted or any(_covers(change, release, environment) for change in changes for environment in production)
+    return promoted or any(_covers(change, environment) for change in changes for environment in content.production)
 
 
 def _into(content: StackContent, release: str, environments: Sequence[str]) -> list[Promotion]:
@@ -779,11 +772,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     outcome, is_on_later_train = content.outcomes.of_release(*target), place.has_missed(train)
     last_promotion, status = _decisive_deployment(release, environment, promotions, outcome)
     has_started = status.execution is not None or status.phase in _DEPLOYED
-    changes = [
-        each
-        for each in content.changes_by_release.get(release.metadata.name, ())
-        if _covers(each, release, environment)
-    ]
+    changes = [each for each in content.changes_by_release.get(release.metadata.name, ()) if _covers(each, environment)]
     # Once its deployment has begun, no late fix can take its place.
     challengers = [] if has_started else _challengers(content, release)
     viable = [each for each in challengers if each.rejection is None]
@@ -815,7 +804,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         if is_on_later_train and began is not None and began >= train.production_until:
             return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
         return passenger(*_since_deployment(calendar, environment, status, outcome), start=deployed_at)
-    if status.phase is not None and status.phase.executing:
+    if status.is_executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
     has_missed, drop = is_on_later_train or now >= train.production_until, place.drop_from(train)
     # The caller only asks who is on the train, so a forecast is spared unless the release may leave it.
@@ -1030,8 +1019,8 @@ class _Challenger:
 def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]:
     challengers = []
     for change in content.changes:
-        wanted, phase = change.spec.replaces, change.status.phase
-        if wanted is None or wanted.release != candidate.metadata.name or (phase and phase.ended):
+        wanted = change.spec.replaces
+        if wanted is None or wanted.release != candidate.metadata.name or change.status.has_ended:
             continue
         fix = next((each for each in content.releases if each.metadata.name == change.spec.release), None)
         rejection = next(_rejections(content, fix), None) if fix is not None else None
@@ -1123,9 +1112,8 @@ def _simply_runs(outcome: Outcome) -> bool:
     return outcome.state is State.RUNS and not outcome.clusters and not outcome.is_partial
 
 
-def _covers(change: ChangeRequest, release: Release, environment: str) -> bool:
-    ended = change.status.has_ended
-    return change.spec.release == release.metadata.name and environment in change.spec.environments and not ended
+def _covers(change: ChangeRequest, environment: str) -> bool:
+    return environment in change.spec.environments and not change.status.has_ended
 
 
 def _obstacle(path: ReleasePath, train: TrainStatus) -> tuple[str, str | None]:
@@ -1147,16 +1135,15 @@ def decisive_delay(path: ReleasePath, train: TrainStatus) -> Delay | None:
     return max(causes, key=lambda delay: delay.until, default=None)
 
 
-def _other_changes(train: TrainStatus, stacks: Sequence[StackContent], listed: set[str]) -> Iterator[OtherChange]:
+def _other_changes(train: TrainStatus, stacks: Sequence[StackContent], listed: set[str]) -> list[OtherChange]:
     other_changes = []
     for content in stacks:
-        production = set(_production(content))
         for change in content.changes:
             schedule, phase = change.spec.schedule, change.status.phase
-            unused = phase is not None and phase.ended and not change.status.used_by
+            unused = change.status.has_ended and not change.status.used_by
             if schedule is None or unused or change.metadata.name in listed or change.spec.unauthorized:
                 continue
-            if not production & set(change.spec.environments):
+            if set(content.production).isdisjoint(change.spec.environments):
                 continue
             if schedule.start < train.production_until and train.production < schedule.end:
                 other_changes.append(
@@ -1171,4 +1158,4 @@ def _other_changes(train: TrainStatus, stacks: Sequence[StackContent], listed: s
                         change.status.waits_for,
                     )
                 )
-    return iter(sorted(other_changes, key=lambda row: (row.start, row.stack, row.name)))
+    return sorted(other_changes, key=lambda row: (row.start, row.stack, row.name))

@@ -16,6 +16,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.releasecalendar import TrainStatus
 from lockflight.insight.calendar.train import Passenger, Standing, TrainView, decisive_delay
 from lockflight.insight.calendar.train_steps import AFTER_TROUBLE, TrainStep
+from lockflight.insight.common.wording import capitalized
 from lockflight.insight.promotions.headline import Headline, Tone, day_or_time, headline, verdict_headline
 from lockflight.insight.steps.wording import role_name
 from lockflight.policy.calendar.on_train import is_drop
@@ -127,7 +128,7 @@ def _row(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) 
     if path is not None and (start is None or start >= train.production_until):
         return replace(_too_late(passenger, path, train, now, zone), step=way_out)
     if first is None or passenger.standing is Standing.READY:
-        return Row(passenger, _capitalized(passenger.why or "nobody has asked for it to go on"), last)
+        return Row(passenger, capitalized(passenger.why or "nobody has asked for it to go on"), last)
     return _row_of_step(passenger, first, now, zone)
 
 
@@ -138,7 +139,7 @@ def _outcome(passenger: Passenger, now: datetime, zone: tzinfo) -> str:
         return passenger.outcome.explain(zone, now)
     if passenger.standing is not Standing.MISSED and passenger.promotion is not None:
         return headline(passenger.promotion, now, zone).text
-    return _capitalized(passenger.why)
+    return capitalized(passenger.why)
 
 
 def _too_late(passenger: Passenger, path: ReleasePath, train: TrainStatus, now: datetime, zone: tzinfo) -> Row:
@@ -158,15 +159,11 @@ def _row_of_step(passenger: Passenger, placed: TrainStep, now: datetime, zone: t
     if placed.is_own and step.action in _SHARED_WORDS:
         text = _SHARED_WORDS[step.action].format(who=role_name(step.who or ""), environment=placed.environment)
     else:
-        text = _capitalized(step.what) if needs_people else f"Waits for {step.what}"
+        text = capitalized(step.what) if needs_people else f"Waits for {step.what}"
     if step.at is not None and step.at > now:
         text += f", {'from' if needs_people else 'until'} {day_or_time(step.at, now, zone)}"
         text += ": an earlier one ends its cover for a rollback" * (step.action is StepAction.REVIEW)
     return Row(passenger, text, passenger.open_promotions.get(placed.environment), placed)
-
-
-def _capitalized(text: str) -> str:
-    return text[:1].upper() + text[1:]
 
 
 def meeting_on(view: TrainView, rows: Iterable[Row] | None = None) -> Meeting:

@@ -88,7 +88,13 @@ def change_record(
         section("Exceptions", _exceptions(account)),
         section("Who did what", *_course(account, tested, m)),
         section("Request", _request(account)),
-        section("Impact and risk", *_risk(account), _conflicts(change), _freezes(change)),
+        section(
+            "Impact and risk",
+            _facts(account.of(Part.IMPACT)),
+            _facts(account.of(Part.RISK)),
+            _conflicts(change),
+            _freezes(change),
+        ),
         section("Rollback plan", *_way_back(account)),
         section("Approved plan", *_plans(change)),
         section("Decisions", _submissions(change), without_columns(decisions([change], m.zone), "Plan")),
@@ -220,11 +226,6 @@ def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> I
 def _request(account: Account) -> Facts:
     statements = account.of(Part.REQUEST, Part.PEOPLE, Part.TIME, Part.CONTENT)
     return facts(("Title", account.change.spec.title), *_facts(statements).rows)
-
-
-def _risk(account: Account) -> tuple[Facts, Facts]:
-    """Return the facts about the change's impact, and those about its risk."""
-    return _facts(account.of(Part.IMPACT)), _facts(account.of(Part.RISK))
 
 
 def _way_back(account: Account) -> tuple[Block, ...]:

@@ -57,12 +57,9 @@ def with_cover(  # noqa: PLR0913
         ("Organization", organization or _LINE),
         ("Period", period or "up to the date of this document"),
         ("Owner of this document", owner or _LINE),
-        ("Prepared", now),
+        ("Prepared", f"{now.astimezone(zone):%Y-%m-%d %H:%M %Z}"),
         ("Prepared by", prepared_by),
         ("Time zone", zone.key),
-    )
-    cover_rows = tuple(
-        (name, f"{now.astimezone(zone):%Y-%m-%d %H:%M %Z}" if name == "Prepared" else v) for name, v in cover.rows
     )
     guide = section(
         "How to read this document",
@@ -77,7 +74,7 @@ def with_cover(  # noqa: PLR0913
             "which can be verified on any computer (lockflight audit verify-pack)."
         ),
     )
-    cover, guides = replace(cover, rows=cover_rows), [] if guide is None or document.is_prose else [guide]
+    guides = [] if guide is None or document.is_prose else [guide]
     sections = [*document.sections] if document.opens_with_summary else [*guides, *document.sections]
     last = [Section("About this document", (cover,)), *guides] if document.opens_with_summary else []
     if signatures:

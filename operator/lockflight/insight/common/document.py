@@ -189,23 +189,19 @@ def _block(block: Block) -> dict[str, Any]:
             return {"text": text}
         case Listed(items):
             return {"items": list(items)}
-        case Heading() | Flow() | Planner():
-            return _figure(block)
-
-
-def _figure(block: Heading | Flow | Planner) -> dict[str, Any]:
-    if isinstance(block, Heading):
-        return {"heading": block.text}
-    if isinstance(block, Planner):
-        return {
-            "months": [{"name": name, "days": list(days)} for name, days in block.months],
-            "legend": [{"mark": mark, "meaning": meaning} for mark, meaning in block.legend],
-        }
-    stations = [
-        {"name": each.name, "arrow": each.arrow, "inputs": list(each.inputs), "outputs": list(each.outputs)}
-        for each in block.stations
-    ]
-    return {"flow": stations}
+        case Heading():
+            return {"heading": block.text}
+        case Planner():
+            return {
+                "months": [{"name": name, "days": list(days)} for name, days in block.months],
+                "legend": [{"mark": mark, "meaning": meaning} for mark, meaning in block.legend],
+            }
+        case Flow():
+            stations = [
+                {"name": each.name, "arrow": each.arrow, "inputs": list(each.inputs), "outputs": list(each.outputs)}
+                for each in block.stations
+            ]
+            return {"flow": stations}
 
 
 class Instant(str):
@@ -263,7 +259,7 @@ def text(words: object) -> Paragraph:
 
 def section(title: str, *blocks: Block | None, purpose: Purpose | None = None) -> Section | None:
     """A section without empty blocks; None if all are empty."""
-    shown_blocks = tuple(b for b in blocks if b is not None and not (isinstance(b, Facts | Listed) and not _size(b)))
+    shown_blocks = tuple(b for b in blocks if b is not None and b not in (Facts(()), Listed(())))
     return Section(clean(title), shown_blocks, purpose) if shown_blocks else None
 
 
@@ -320,10 +316,6 @@ def _changed(block: Block, text_of: Callable[[str], str]) -> Block:
             return Listed(tuple(map(text_of, items)))
         case _:
             return block
-
-
-def _size(block: Facts | Listed) -> int:
-    return len(block.rows) if isinstance(block, Facts) else len(block.items)
 
 
 # Content that several documents share

@@ -22,9 +22,19 @@ class PageZone(ZoneInfo):
     """The one time zone of a page, which names it. Its times are not repeated in UTC."""
 
 
+def printable(text: str) -> str:
+    """``text`` without control and direction characters, which could be used to fake output. Lines stay."""
+    return _CONTROL.sub(" ", text)
+
+
 def one_line(text: str) -> str:
-    """``text`` on one line, without control and direction characters, which could be used to fake output."""
-    return _CONTROL.sub(" ", text.replace("\n", " "))
+    """The ``printable`` text on one line."""
+    return printable(text.replace("\n", " "))
+
+
+def capitalized(text: str) -> str:
+    """Unlike ``str.capitalize``, this keeps the case of the other letters."""
+    return text[:1].upper() + text[1:]
 
 
 def short(digest: str | None) -> str:
@@ -45,6 +55,11 @@ def when(instant: datetime, zone: tzinfo | None = None) -> str:
 def at(instant: datetime, zone: tzinfo) -> str:
     """A time in the time zone of a calendar, with its weekday."""
     return f"{instant.astimezone(zone):%a %Y-%m-%d %H:%M %Z}"
+
+
+def timestamp(instant: datetime | None) -> str | None:
+    """A time for programs, such as 2026-12-01T09:00:00Z."""
+    return f"{instant.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if instant else None
 
 
 def age(since: datetime | None, now: datetime) -> str:

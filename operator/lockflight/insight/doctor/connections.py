@@ -9,11 +9,10 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from lockflight.api import reasons
-from lockflight.insight.doctor.survey import Finding, Level, Reach, Survey, first_few
+from lockflight.insight.doctor.survey import SET_AZURE_IDENTITY, Finding, Level, Reach, Survey, first_few
 from lockflight.policy.plans.registries import Cloud, cloud_of, normal_host
 
 _DEFAULT_PORTS: Final = (443, 6443)
-_AZURE_CLIENT: Final = "azure.workload.identity/client-id"
 _REGISTRY_REASONS: Final = frozenset({reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE})
 _LOGIN: Final = re.compile(r"(?<=://).*@|^(?!\w+://).*@")
 
@@ -121,9 +120,8 @@ def _cloud_logins(survey: Survey) -> Iterator[Finding]:
             "if these registries are yours, use workload identity, and give the operator's identity the right to pull",
             {"registryCredentials": {"workloadIdentity": entries}},
         )
-    if Cloud.AZURE in identities.values() and _AZURE_CLIENT not in chart.get("serviceAccount.annotations", {}):
-        fix = f"set {_AZURE_CLIENT} in serviceAccount.annotations to the client ID of its managed identity"
-        yield Finding("registries", Level.PROBLEM, "the operator has no identity in Azure", fix)
+    if Cloud.AZURE in identities.values() and not chart.has_azure_identity:
+        yield Finding("registries", Level.PROBLEM, "the operator has no identity in Azure", SET_AZURE_IDENTITY)
 
 
 def _pulled_from(survey: Survey) -> set[str]:

@@ -106,7 +106,7 @@ def rights_at(site: Site) -> Iterator[tuple[str, dict[str, str]]]:
 
 
 def _settings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
-    site = Site(target.stack, target.environment, target.namespace, "", target.tool)
+    site = target.site()
     found: list[ToolObjects] = [argocd.Application(site, obj) for obj in target.objects.get(argocd.APPLICATION, ())]
     found += (flux.Kustomization(site, obj, {}) for obj in target.objects.get(flux.KUSTOMIZATION, ()))
     judged = judgment.judge(site, target.argo_cd, found)
@@ -150,8 +150,7 @@ def _objects(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
     }
     for application, release in newest.items():
         for part in release.spec.parts(target.environment):
-            site = Site(target.stack, target.environment, target.namespace, part.helm_release(application), target.tool)
-            found = find_objects(site, target.objects)
+            found = find_objects(target.site(part.helm_release(application)), target.objects)
             problem = found if isinstance(found, PlanProblem) else found.problem()
             if problem is None and isinstance(found, argocd.Application):
                 problem = found.delivery_problem()

@@ -16,7 +16,7 @@ from lockflight.policy.targets.deployers.application_sets import (
     threat,
 )
 from lockflight.policy.targets.deployers.argocd import APPLICATION
-from lockflight.policy.targets.deployers.objects import Site, describe, is_pinned, one_line
+from lockflight.policy.targets.deployers.objects import describe, is_pinned, one_line
 
 _CHECK = "deployer"
 
@@ -35,10 +35,9 @@ def installation_findings(survey: Survey, target: ToolTarget) -> Iterator[Findin
 
 def _generated(target: ToolTarget, application: Manifest, application_set: Manifest) -> Iterator[Finding]:
     what, name = describe(APPLICATION_SET, application_set), application["metadata"]["name"]
-    site = Site(target.stack, target.environment, target.namespace, "", target.tool)
     errors = (each for each in at(application_set, "status", "conditions") or () if each["type"] == "ErrorOccurred")
     error = next((text_at(each, "message") for each in errors if each["status"] == "True"), "")
-    if fix := set_fix(site, application, application_set):
+    if fix := set_fix(target.site(), application, application_set):
         yield Finding(_CHECK, Level.PROBLEM, threat(application, application_set), fix)
     elif name in error:
         yield Finding(

@@ -7,14 +7,12 @@ from pydantic import TypeAdapter, ValidationError
 
 from lockflight.api import reasons
 from lockflight.api.common import find, format_duration
-from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
-from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.insight.doctor.survey import SET_AZURE_IDENTITY, Finding, Level, Survey, first_few
 from lockflight.policy.promotions.analysis.reach import LONG_RANGE
 from lockflight.policy.promotions.analysis.rules import SHORTEN_RANGE, metric_rules, waits_for_ranges
 from lockflight.policy.promotions.analysis.servers import MetricsLogin, MetricsServer, managed_by, mixed_clusters
 
 _CHECK: Final = "metrics"
-_AZURE_CLIENT: Final = "azure.workload.identity/client-id"
 _TENANCY_PORT: Final = ":9092"
 
 
@@ -40,9 +38,8 @@ def _login(survey: Survey, server: MetricsServer) -> Iterator[Finding]:
     has_own_token = server.login is None and server.secret_name is not None
     if needed not in (None, server.login) and not has_own_token:
         yield Finding(_CHECK, Level.PROBLEM, f"{who} belongs to {needed}", f"set login: {needed} in metricsServers")
-    if server.login is MetricsLogin.AZURE and _AZURE_CLIENT not in survey.chart.get("serviceAccount.annotations", {}):
-        fix = f"set {_AZURE_CLIENT} in serviceAccount.annotations to the client ID of its managed identity"
-        yield Finding(_CHECK, Level.PROBLEM, f"the operator has no identity in Azure for {who}", fix)
+    if server.login is MetricsLogin.AZURE and not survey.chart.has_azure_identity:
+        yield Finding(_CHECK, Level.PROBLEM, f"the operator has no identity in Azure for {who}", SET_AZURE_IDENTITY)
     if needed is MetricsLogin.OPENSHIFT and server.url.endswith(_TENANCY_PORT) and not server.by_namespace:
         yield Finding(_CHECK, Level.PROBLEM, f"{who} has the tenancy port", "set byNamespace: true in metricsServers")
 
@@ -77,11 +74,10 @@ def _long_ranges(survey: Survey) -> Iterator[Finding]:
 def _mixed_clusters(survey: Survey, named: Sequence[MetricsServer]) -> Iterator[Finding]:
     for environment in (each for each in survey.environments if len(each.clusters) > 1):
         stack, name = environment.metadata.namespace, environment.metadata.name
-        rules = [each for each in survey.environments if each.metadata.namespace in (stack, survey.root)]
-        effective = StackObjects(stack, survey.root, rules, survey.now).effective_environments.get(name)
+        spec = survey.rules_of(stack, name)
         mixed = [
             (field, clusters)
-            for field, rule in (metric_rules(effective.spec) if effective else ())
+            for field, rule in (metric_rules(spec) if spec else ())
             if not field.startswith("soakMetrics")
             for clusters in mixed_clusters(named, rule, stack, environment.clusters)
         ]

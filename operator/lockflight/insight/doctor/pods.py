@@ -12,7 +12,6 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.profiles import PodAdditions
 from lockflight.insight.doctor.platform import advised_guard
 from lockflight.insight.doctor.survey import DryRun, Finding, Level, Survey, first_few
-from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.rules.tightening import accepted_additions
 from lockflight.policy.targets.drift.admitted import AdmissionVerdict, judge_admission
 
@@ -99,10 +98,7 @@ def admission(survey: Survey) -> Iterator[Finding]:
 
 def _environment_of(survey: Survey, namespace: str) -> EnvironmentSpec | None:
     """The rules of a target namespace, merged with their baseline."""
-    stack, name = survey.targets.get(namespace, ("", ""))
-    rules = [each for each in survey.environments if each.metadata.namespace in (stack, survey.root)]
-    effective = StackObjects(stack, survey.root, rules, survey.now).effective_environments.get(name) if stack else None
-    return effective.spec if effective else None
+    return survey.rules_of(*survey.targets[namespace]) if namespace in survey.targets else None
 
 
 def _judge(pod: DryRun, spec: EnvironmentSpec | None, of_profiles: PodAdditions) -> AdmissionVerdict:

@@ -15,16 +15,21 @@ from typing import Any, Final
 from lockflight.admission.writers import PLATFORMS, Guard
 from lockflight.api.common import Manifest, abridged
 from lockflight.api.deployer import Tool
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.identities import Identities
 from lockflight.api.release import Release
 from lockflight.api.schema import at
+from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.audit.backup.orders import Answer
 from lockflight.policy.audit.limits.report import LimitsReport
 from lockflight.policy.plans.registries import RegistryIdentity
-from lockflight.policy.targets.deployers.objects import ToolKind
+from lockflight.policy.targets.deployers.objects import Site, ToolKind
 from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
 
+_AZURE_CLIENT: Final = "azure.workload.identity/client-id"
+SET_AZURE_IDENTITY: Final = (
+    f"set {_AZURE_CLIENT} in serviceAccount.annotations to the client ID of its managed identity"
+)
 _MAX_LISTED: Final = 6
 _MAX_BACKUP_SECONDS: Final = 604_800
 _FORMS: Final[Mapping[str, type]] = {
@@ -96,6 +101,10 @@ class ChartValues:
                 msg = f"{path} must be {'a list' if form is list else 'a map' if form is dict else 'text'}"
                 raise ValueError(msg)
 
+    @property
+    def has_azure_identity(self) -> bool:
+        return _AZURE_CLIENT in self.get("serviceAccount.annotations", {})
+
     @cached_property
     def guard(self) -> Guard:
         return Guard.model_validate(self.get("guard", {}))
@@ -161,6 +170,9 @@ class ToolTarget:
     argo_cd: ArgoSettings | None = None
     """None for Flux, and if the caller may not read them."""
 
+    def site(self, helm_release: str = "") -> Site:
+        return Site(self.stack, self.environment, self.namespace, helm_release, self.tool)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Survey:
@@ -207,6 +219,12 @@ class Survey:
     application_sets: Sequence[Manifest] = ()
     """The ApplicationSets that generate the Applications of ``tool_targets``."""
     limits_report: LimitsReport = field(default_factory=LimitsReport)
+
+    def rules_of(self, stack: str, environment: str) -> EnvironmentSpec | None:
+        """The spec of an environment, merged with its baseline; None if there is no such environment."""
+        rules = [each for each in self.environments if each.metadata.namespace in (stack, self.root)]
+        effective = StackObjects(stack, self.root, rules, self.now).effective_environments.get(environment)
+        return effective.spec if effective else None
 
 
 def installed_values(deployment: Manifest, account: Manifest, network_policy: Manifest | None) -> dict[str, Any]:

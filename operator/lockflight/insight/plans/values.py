@@ -1,7 +1,8 @@
 """Explains where each Helm value comes from, and compares two environments."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 from lockflight.api.environment import EnvironmentSpec, TargetStatus
@@ -176,33 +177,21 @@ def compare_environments(left: Side, right: Side) -> Iterator[Difference]:
 
 
 def _running(left: Side, right: Side) -> Iterator[Difference]:
-    facts: dict[str, Callable[[TargetStatus], str]] = {
-        "version": lambda t: t.version,
-        "release": lambda t: t.release,
-        # Distinguishes two releases that have the same name and version but different content.
-        "digest": lambda t: t.digest,
-    }
-    for label, read_fact in facts.items():
-        left_target, right_target = (read_fact(side.target) if side.target else None for side in (left, right))
-        if left_target != right_target:
-            yield Difference(label, "", "", left_target, right_target)
-    plans = [{c.name: c for c in side.plan.components} if side.plan else None for side in (left, right)]
-    if plans[0] is None or plans[1] is None:
+    # The digest distinguishes two releases that have the same name and version but different content.
+    for what in ("version", "release", "digest"):
+        one, other = (getattr(side.target, what) if side.target else None for side in (left, right))
+        if one != other:
+            yield Difference(what, "", "", one, other)
+    if left.plan is None or right.plan is None:
         return
-    for name in sorted(plans[0].keys() | plans[1].keys()):
-        left_component, right_component = plans[0].get(name), plans[1].get(name)
-        charts = (
-            left_component.chart_digest if left_component else None,
-            right_component.chart_digest if right_component else None,
-        )
-        if charts[0] != charts[1]:
-            yield Difference("chart", name, "", *charts)
-        images = (
-            list(left_component.images) if left_component else None,
-            list(right_component.images) if right_component else None,
-        )
-        if images[0] != images[1]:
-            yield Difference("images", name, "", *images)
+    plans = [
+        {each.name: {"chart": each.chart_digest, "images": list(each.images)} for each in plan.components}
+        for plan in (left.plan, right.plan)
+    ]
+    for name, what in product(sorted({*plans[0], *plans[1]}), ("chart", "images")):
+        one, other = (plan.get(name, {}).get(what) for plan in plans)
+        if one != other:
+            yield Difference(what, name, "", one, other)
 
 
 def _values(component: str, left: Sequence[ExplainedValue], right: Sequence[ExplainedValue]) -> Iterator[Difference]:

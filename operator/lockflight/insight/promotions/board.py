@@ -409,11 +409,8 @@ def _drift_of_targets(environment: Environment) -> list[DriftStatus]:
 
 
 def _by_place(promotions: Iterable[PromotionOverview]) -> dict[tuple[str, str], list[PromotionOverview]]:
-    by_place: dict[tuple[str, str], list[PromotionOverview]] = {}
-    for each in promotions:
-        if each.application:
-            by_place.setdefault((each.application, each.environment), []).append(each)
-    return by_place
+    known = (each for each in promotions if each.application)
+    return grouped(known, lambda each: (each.application or "", each.environment))
 
 
 def _cell(
@@ -437,14 +434,8 @@ def _cell(
         result_text = WITHOUT_SUCCESS[ended.phase]
         # A release that was rejected at sign-off is still running.
         stays_deployed = ended.promotion.metadata.uid == brought_by
-        text = (
-            result_text
-            if stays_deployed
-            else f"({ended.version} {result_text})"
-            if parts
-            else f"{ended.version} {result_text}"
-        )
-        parts.append(Part(text, ended))
+        text = f"({ended.version} {result_text})" if parts else f"{ended.version} {result_text}"
+        parts.append(Part(result_text if stays_deployed else text, ended))
     return Cell(runs, tuple(parts), versions, drifted, tuple(targets))
 
 

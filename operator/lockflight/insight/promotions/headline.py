@@ -19,6 +19,7 @@ from lockflight.api.next_steps import Meaning, StepAction, meaning_of
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
 from lockflight.api.reasons import SHARED, SUCCEEDED, Awaits
 from lockflight.api.release import Refusal
+from lockflight.insight.common.wording import capitalized
 from lockflight.insight.steps.wording import role_name
 from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
@@ -173,7 +174,7 @@ def not_yet(promotion: Promotion) -> list[SignOff]:
 def describe_not_yet(promotion: Promotion) -> str:
     """Such as "QA: not yet"; empty if nobody has said so."""
     roles = ", ".join(dict.fromkeys(role_name(entry.role) for entry in not_yet(promotion)))
-    return f"{roles[0].upper()}{roles[1:]}: not yet" if roles else ""
+    return f"{capitalized(roles)}: not yet" if roles else ""
 
 
 def closed_gates(promotion: Promotion) -> list[GateStatus]:

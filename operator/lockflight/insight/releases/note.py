@@ -149,8 +149,8 @@ def _source(release: Release) -> Facts | None:
         ("Branch", source.branch),
         ("Tag", source.tag),
         ("Authors", source.authors),
-        *([("CI run", source.run_url)] if source.run_url else []),
-        *([("CI run started by", source.started_by)] if source.started_by else []),
+        ("CI run", source.run_url),
+        ("CI run started by", source.started_by),
     )
 
 
@@ -178,9 +178,8 @@ def _waived_findings(entry: EvidenceWord) -> str:
     return ", ".join(entry.findings or ()) + (f" until {format_utc(entry.until)}" if entry.until else "")
 
 
-def _replaced_failures(release: Release, promotions: Sequence[Promotion]) -> Block | None:
-    replaced = [describe_replacement(each) for each in replaced_failures(release, promotions)]
-    return facts(("Replaced failures", replaced)) if replaced else None
+def _replaced_failures(release: Release, promotions: Sequence[Promotion]) -> Block:
+    return facts(("Replaced failures", [describe_replacement(each) for each in replaced_failures(release, promotions)]))
 
 
 def _evidence(release: Release) -> Block:

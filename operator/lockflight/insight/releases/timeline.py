@@ -1,6 +1,6 @@
 """Builds the timeline of a release: a step for each environment, with what happened there or what is forecast."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal
@@ -22,7 +22,6 @@ from lockflight.insight.promotions.headline import (
 from lockflight.insight.promotions.pipeline import Pipeline
 from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.insight.steps.wording import role_name
-from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.forecast.path import PathStage, forecast_path
 from lockflight.policy.history.outcome import Outcome, State
@@ -87,17 +86,14 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
             path = forecast_path(assumed, release, environment.metadata.name, pipeline.now).with_next_steps(next_steps)
             stages = {stage.environment: stage for stage in path.stages} | stages
     deployment_records, created = deployment_records_of(release), release.metadata.creation_timestamp or pipeline.now
-    own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
-    outcomes, steps = pipeline.stack.outcomes.with_release(release), []
+    stays, steps = _stays(pipeline, release, promotions), []
     for environment in environments:
         name = environment.metadata.name
-        promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
-        if _is_on_the_way(environment) or name in deployment_records or promotion is not None:
+        stay = stays[name]
+        if _is_on_the_way(environment) or name in deployment_records or stay.promotion is not None:
             upstream = (deployment_records.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
             reached = None if None in passed else max(filter(None, passed), default=created)
-            stay = _Stay(name, deployment_records.get(name), promotion, outcome, release.status.refusal_by(name))
             step = _step(pipeline, stay, reached, stages.get(name))
             steps.append(replace(step, notes=tuple(_notes(pipeline, release, stay))))
     return Timeline(release, created, pipeline.now, tuple(steps))
@@ -110,18 +106,18 @@ def deployment_records_of(release: Release) -> Mapping[str, DeploymentRecord]:
 
 def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotion]) -> list[Headline | None]:
     """How far a release came, for each environment of the stack; None where it has not been."""
+    return [_state(pipeline, stay) for stay in _stays(pipeline, release, promotions).values()]
+
+
+def _stays(pipeline: Pipeline, release: Release, promotions: Iterable[Promotion]) -> dict[str, _Stay]:
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
-    deployment_records, row = deployment_records_of(release), list[Headline | None]()
+    deployment_records, stays = deployment_records_of(release), {}
     outcomes = pipeline.stack.outcomes.with_release(release)
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
         outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
-        row.append(
-            _state(
-                pipeline, _Stay(name, deployment_records.get(name), promotion, outcome, release.status.refusal_by(name))
-            )
-        )
-    return row
+        stays[name] = _Stay(name, deployment_records.get(name), promotion, outcome, release.status.refusal_by(name))
+    return stays
 
 
 def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Outcome]:
@@ -262,13 +258,13 @@ def _past(requested: datetime | None, started: datetime | None, ended: datetime 
 
 def _not_promoted(pipeline: Pipeline, stage: PathStage) -> Headline:
     """Return "Not promoted yet", or the hold or endless freeze that the forecast assumes to be lifted at once."""
-    closed = (_headline_of(pipeline, row) for row in stage.gates if not row.verdict.open and not row.verdict.retry_at)
+    closed = (
+        verdict_headline(row, pipeline.now, pipeline.zone)
+        for row in stage.gates
+        if not row.verdict.open and not row.verdict.retry_at
+    )
     stopped = (each for each in closed if each.tone in (Tone.HELD, Tone.FROZEN))
     return next(stopped, Headline("Not promoted yet", Tone.QUIET))
-
-
-def _headline_of(pipeline: Pipeline, row: NamedVerdict) -> Headline:
-    return verdict_headline(row, pipeline.now, pipeline.zone)
 
 
 def _not_coming(pipeline: Pipeline, stage: PathStage | None) -> Headline:
@@ -278,15 +274,15 @@ def _not_coming(pipeline: Pipeline, stage: PathStage | None) -> Headline:
     verdict = stage.blocked.verdict
     if verdict.reason == reasons.OBSTACLES_FOUND:
         return Headline("Will be refused", Tone.BAD)
-    why = _headline_of(pipeline, stage.blocked)
+    why = verdict_headline(stage.blocked, pipeline.now, pipeline.zone)
     # That is the normal end of an old release.
     return Headline(why.text, Tone.QUIET) if verdict.reason == reasons.DOWNGRADE else why
 
 
 def _conditions(stage: PathStage) -> str:
     """What the forecast waits for, and who has to act."""
-    delays = _unique(GATES[delay.gate].delay or f"gate {delay.gate}" for delay in stage.delays)
-    people = _unique(
+    delays = dict.fromkeys(GATES[delay.gate].delay or f"gate {delay.gate}" for delay in stage.delays)
+    people = dict.fromkeys(
         f"whoever attests {each.who}" if each.action is StepAction.REPORT else role_name(each.who)
         for each in stage.steps
         if each.who
@@ -294,7 +290,3 @@ def _conditions(stage: PathStage) -> str:
     return " ".join(
         f"{label} {', '.join(names)}." for label, names in (("Waits for:", delays), ("To act:", people)) if names
     )
-
-
-def _unique(names: Iterable[str]) -> Sequence[str]:
-    return list(dict.fromkeys(names))

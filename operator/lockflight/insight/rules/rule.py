@@ -17,7 +17,7 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Schema, find
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
-from lockflight.api.in_force import as_written, has_edit
+from lockflight.api.in_force import CHART_VALUES, as_written, has_edit
 from lockflight.api.models import Rule
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
@@ -41,8 +41,6 @@ _KINDS: Final = {
     "StandardChange": "Standard change",
     "ChangeSystem": "Ticket system",
 }
-_CHART_VALUES: Final = ("identities", "gitServers", "metricsServers")
-"""What the approval of a baseline covers besides its spec."""
 _VERBATIM: Final = frozenset({"values", "extraFields", "template"})
 """Fields whose content is the user's own data."""
 
@@ -218,7 +216,7 @@ def describe_settings(rule: Rule) -> Iterator[str]:
 def _parsed(model: type[Schema], content: Mapping[str, Any]) -> Schema | None:
     """Parse a stored spec; None if this version of Lockflight cannot read it."""
     try:
-        return model.model_validate({key: value for key, value in content.items() if key not in _CHART_VALUES})
+        return model.model_validate({key: value for key, value in content.items() if key not in CHART_VALUES})
     except ValueError:
         return None
 
