@@ -18,6 +18,7 @@ from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.insight.common.wording import capitalized
 from lockflight.insight.promotions.headline import goes_without_saying, verdict_headline
 from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.insight.steps.wording import role_name
@@ -218,4 +219,4 @@ def _people(needs: Sequence[RoleCount]) -> str:
 
 def sentence(text: str) -> str:
     """A message as a sentence of its own."""
-    return f"{text[:1].upper()}{text[1:]}."
+    return f"{capitalized(text)}."

@@ -4,7 +4,6 @@ Everything that the server has to know is in the link itself. The rights of the 
 link is used.
 """
 
-import binascii
 import hmac
 import json
 import zlib
@@ -75,7 +74,7 @@ class CalendarLinks:
         """What the link gives access to; None if it was changed, revoked, or has ended."""
         try:
             raw = urlsafe_b64decode(token[: _MAX_TOKEN_LENGTH + 1] + "=" * (-len(token) % 4))
-        except binascii.Error, ValueError:
+        except ValueError:
             return None
         signature, packed = raw[:_SIGNATURE], raw[_SIGNATURE:]
         if not hmac.compare_digest(signature, self._sign(packed)):

@@ -18,6 +18,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import Kind
 from lockflight.api.release import Release
 from lockflight.insight.approvals.decisions import DEFERRED
+from lockflight.insight.common.wording import capitalized
 from lockflight.operations.approvals.decisions import Decider, Vote, is_repeated, require_unchanged
 from lockflight.operations.approvals.subjects import (
     APPROVALS,
@@ -74,39 +75,10 @@ class Version:
 class Given:
     """What a form says. ``digest``, ``generation``, and ``uid`` are those that were shown."""
 
-    role: str
-    decision: str
-    comment: str
+    vote: Vote
     digest: str
     generation: int
-    condition: str = ""
-    confirms: tuple[int, ...] = ()
-    accepts_loss_of: tuple[str, ...] = ()
-    takes_back: tuple[int, ...] = ()
-    uid: str = ""
-
-    @property
-    def vote(self) -> Vote:
-        """The decision, without what it is bound to."""
-        return Vote(
-            self.decision,
-            self.role,
-            self.comment,
-            self.condition,
-            self.confirms,
-            accepts_loss_of=self.accepts_loss_of,
-            takes_back=self.takes_back,
-        )
-
-    @property
-    def text(self) -> str:
-        """The comment as it is stored."""
-        return self.vote.text
-
-    @property
-    def errors(self) -> dict[str, str]:
-        """A message for each invalid field."""
-        return self.vote.errors
+    uid: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,8 +174,8 @@ def given(
     confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
     losses = tuple(texts_of(form, "acceptsLossOf")) if decision == APPROVED else ()
     taken_back = tuple(map(generation_of, texts_of(form, "takesBack")))
-    number = generation_of(generation)
-    return Given(role, decision, comment, digest, number, condition, confirms, losses, taken_back, uid)
+    vote = Vote(decision, role, comment, condition, confirms, accepts_loss_of=losses, takes_back=taken_back)
+    return Given(vote, digest, generation_of(generation), uid)
 
 
 def generation_of(text: str) -> int:
@@ -311,14 +283,14 @@ async def record(visit: Visit, kind: Kind, field: str, show: Callable[..., Await
     decision = given(
         form, *(text_of(form, key) for key in ("generation", "digest", "uid")), choices=(*DECISIONS, WITHDRAWN)
     )
-    if decision.errors:
-        return await show(visit, "", 422, Unsent.of(form, decision.errors))
+    if decision.vote.errors:
+        return await show(visit, "", 422, Unsent.of(form, decision.vote.errors))
     try:
         await send(visit, kind, stack, name, field, decision)
     except RefusedError as error:
         return await show(visit, plain(error), 409, Unsent.of(form))
     # Another request, so that reloading the page does not send the decision again.
-    raise web.HTTPSeeOther(visit.request.rel_url.with_query(done=decision.decision))
+    raise web.HTTPSeeOther(visit.request.rel_url.with_query(done=decision.vote.choice))
 
 
 def plain(problem: RefusedError | InputError) -> str:
@@ -326,4 +298,4 @@ def plain(problem: RefusedError | InputError) -> str:
     text = " ".join(str(problem).split())
     for prefix in ("denied request: ", "is invalid: "):
         text = text.partition(prefix)[2] or text
-    return text[:1].upper() + text[1:]
+    return capitalized(text)

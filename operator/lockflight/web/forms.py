@@ -1,6 +1,6 @@
 """Shows and submits the forms that take an action: with a preview, checked fields, and at most one submission.
 
-Start with ``respond``. One function builds the form for GET and for POST, so what is checked before sending is what was
+Start with ``page``. One function builds the form for GET and for POST, so what is checked before sending is what was
 shown.
 """
 
@@ -14,10 +14,11 @@ from typing import Final, Literal
 from aiohttp import web
 
 from lockflight.adapters.api_client import UnauthenticatedError
+from lockflight.insight.common.wording import printable
 from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web.decisions import plain
-from lockflight.web.visit import Visit, printable
+from lockflight.web.visit import Visit
 
 _CHANGED: Final = (
     "Nothing was sent, because something has changed since this form was shown. Check what will happen now, then send "
@@ -158,14 +159,18 @@ class Form:
     """The label of the link that leaves the form."""
 
 
-async def respond(visit: Visit, build: Callable[[Visit, Values], Awaitable[Form]]) -> web.Response:
-    """Show a form or, for POST, send it. Raises PortError."""
-    values = await Values.of(visit.request)
-    if not values.is_sent:
-        form = await build(visit, values)
-        return _page(visit, form, values, errors=form.errors)
-    key = (visit.person.name, visit.request.path, values.id)
-    return await visit.site.submissions.once(key, lambda: _submit(visit, build, values))
+def page(build: Callable[[Visit, Values], Awaitable[Form]]) -> Callable[[Visit], Awaitable[web.Response]]:
+    """Turn the function that builds a form into a page that shows it or, for POST, sends it."""
+
+    async def respond(visit: Visit) -> web.Response:
+        values = await Values.of(visit.request)
+        if not values.is_sent:
+            form = await build(visit, values)
+            return _page(visit, form, values, errors=form.errors)
+        key = (visit.person.name, visit.request.path, values.id)
+        return await visit.site.submissions.once(key, lambda: _submit(visit, build, values))
+
+    return respond
 
 
 async def _submit(

@@ -30,7 +30,7 @@ from lockflight.web.objects import Objects
 from lockflight.web.oidc import OidcEntrance
 from lockflight.web.reading import Reading
 from lockflight.web.server import application, serve
-from lockflight.web.visit import Site
+from lockflight.web.visit import Site, zone_of
 
 log = structlog.get_logger()
 
@@ -84,11 +84,9 @@ class Settings(BaseSettings):
     @field_validator("time_zone")
     @classmethod
     def _known(cls, name: str) -> str:
-        try:
-            ZoneInfo(name)
-        except (ValueError, OSError, KeyError) as error:
+        if zone_of(name) is None:
             msg = f"{name!r} is not an IANA time zone: write one such as Europe/Berlin"
-            raise ValueError(msg) from error
+            raise ValueError(msg)
         return name
 
 

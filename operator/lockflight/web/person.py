@@ -33,6 +33,7 @@ _PAGE_OF_RECORDS: Final = "250"
 """With many records, each page costs the API server time, however small it is."""
 _AT_ONCE: Final = 8
 """How many questions about rights, or requests for objects, are sent at the same time."""
+_DETAILS_AT_ONCE: Final = 16
 _MANAGER: Final = {"fieldManager": "lockflight-web"}
 
 
@@ -191,6 +192,16 @@ class Person(Rights):
                 with suppress(RefusedError):
                     objects.append(_parsed(model, answer))
         return objects
+
+    async def in_full[T: AnyObject](self, outlines: Iterable[T]) -> list[T]:
+        """These objects with their details, without those that were deleted meanwhile. Raises PortError."""
+        at_once = asyncio.Semaphore(_DETAILS_AT_ONCE)
+
+        async def one(obj: T) -> T | None:
+            async with at_once:
+                return await self.get(type(obj), obj.metadata.namespace, obj.metadata.name)
+
+        return [obj for obj in await asyncio.gather(*map(one, outlines)) if obj is not None]
 
     async def list_all[T: AnyObject](
         self, model: type[T], namespace: str, selector: str = "", skip: Container[str] = ()

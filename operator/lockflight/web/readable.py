@@ -95,7 +95,7 @@ class ReadableObjects:
     def calendar_of(self, environment: Environment) -> ReleaseCalendar | None:
         """The calendar that an environment follows, if the person may read it."""
         namespace = environment.metadata.namespace
-        effective = self._effective(environment, self.all(Environment, (namespace,)))
+        effective = self.rules_of(environment)
         ref = effective.spec.calendar_ref
         if ref is None:
             return None
@@ -106,9 +106,8 @@ class ReadableObjects:
 
     def tier_calendars(self, environment: Environment) -> Sequence[ReleaseCalendar]:
         """For an environment that follows no calendar, return those with critical dates for its tier."""
-        namespace = environment.metadata.namespace
-        effective = self._effective(environment, self.all(Environment, (namespace,)))
-        return calendars_for_tier(effective.spec, self.all(ReleaseCalendar, (namespace, self._root)))
+        calendars = self.all(ReleaseCalendar, (environment.metadata.namespace, self._root))
+        return calendars_for_tier(self.rules_of(environment).spec, calendars)
 
     def stack(self, namespace: str) -> Stack | None:
         """The board of a stack; None without environments."""
@@ -170,19 +169,15 @@ class ReadableObjects:
         The baseline counts even if the person may not read it: otherwise people would not learn that they are asked to
         sign off. So show nothing of the result but the roles that are asked.
         """
-        stack = self.all(Environment, (promotion.metadata.namespace,))
-        environment = next((e for e in stack if e.metadata.name == promotion.spec.environment_ref.name), None)
-        return self._effective(environment, stack) if environment is not None else None
+        environment = self.get(Environment, promotion.metadata.namespace, promotion.spec.environment_ref.name)
+        return self.rules_of(environment) if environment is not None else None
 
     def rules_of(self, environment: Environment) -> EffectiveEnvironment:
         """An environment with the baseline of its tier. As with ``rules_for``, show only what a person has to know."""
-        return self._effective(environment, self.all(Environment, (environment.metadata.namespace,)))
+        baseline = baseline_for_tier(self._store.all(Environment, (self._root,)), environment.spec.tier)
+        return merge_baseline(environment, baseline, self.all(Environment, (environment.metadata.namespace,)))
 
     def roles(self, namespace: str) -> list[str]:
         """All roles that decide something in a stack, including those that the baselines require."""
         stack = self.all(Environment, (namespace,))
-        return sorted({role for e in stack for role in required_roles(self._effective(e, stack).spec.dump())})
-
-    def _effective(self, environment: Environment, stack: Sequence[Environment]) -> EffectiveEnvironment:
-        baselines = self._store.all(Environment, (self._root,))
-        return merge_baseline(environment, baseline_for_tier(baselines, environment.spec.tier), stack)
+        return sorted({role for e in stack for role in required_roles(self.rules_of(e).spec.dump())})

@@ -175,15 +175,13 @@ class PageSession:
         self.root, self.now, self.sleep = visit.site.root, visit.site.now, time.sleep
         self.chosen_namespace, self.namespace = stack, stack or visit.site.root
         self.unreadable: dict[tuple[str, str, str], str] = {}
-        self.notes: list[str] = []
 
     def command(self, rest: str) -> str:
         """A command line for this stack."""
         return f"{shlex.join(['lockflight', '-n', self.namespace])} {rest}"
 
     def note(self, text: str) -> None:
-        """Keep a note for the page."""
-        self.notes.append(text)
+        """No effect: notes are for a terminal."""
 
     async def run[R](
         self, work: Callable[[PageSession], R], worker: Callable[[Callable[[], R]], Awaitable[R]] | None = None

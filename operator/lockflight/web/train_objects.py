@@ -18,7 +18,6 @@ from itertools import chain
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -180,9 +179,7 @@ async def _from_outlines(
     The store leaves out the deployment records of releases that run nowhere. So those are read that get a row, and
     those that were in production and are higher than what runs there, because they have overtaken others.
     """
-    production = {
-        name for name, each in outline.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION
-    }
+    production = set(outline.production)
     targets = (row for each in outline.environments if each.metadata.name in production for row in each.status.targets)
     running = {row.application: version_order(row.version) for row in targets}
     releases = {each.metadata.name: each for each in outline.releases}
@@ -258,8 +255,7 @@ def _current(content: StackContent, changes: Iterable[ChangeRequest]) -> set[str
 
 def _needed(content: StackContent, readable: ReadableObjects, current: Collection[str]) -> tuple[set[str], set[str]]:
     """The releases and the promotions whose details gates look at, if they are evaluated for ``current`` releases."""
-    environments = content.gates.effective_environments
-    production = {name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION}
+    production = set(content.production)
     by_name = {each.metadata.name: each for each in content.releases}
     with_promotions = with_origins(current, by_name)
 

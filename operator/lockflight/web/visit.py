@@ -5,7 +5,6 @@
 
 import asyncio
 import hashlib
-import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -47,7 +46,6 @@ MENU: Final = (
 """The pages that every page links to: name and path."""
 READING: Final = 20.0
 """Seconds for which a page waits until all objects were read."""
-_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
 
 @cache
@@ -274,9 +272,4 @@ def templates() -> jinja2.Environment:
 def _shown(value: Any) -> Any:
     if value is None:
         return ""
-    return printable(value) if type(value) is str else value
-
-
-def printable(text: str) -> str:
-    """A text as pages show it."""
-    return _CONTROL.sub(" ", text)
+    return wording.printable(value) if type(value) is str else value

@@ -5,7 +5,7 @@ They become the visitor's list of tasks, and the main button of a page.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any, Final
 
 from pydantic.alias_generators import to_snake
@@ -17,6 +17,7 @@ from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.insight.common.wording import capitalized
 from lockflight.insight.rules.rule import rule_title
 from lockflight.insight.steps.wording import current, is_due, who_is_next
 from lockflight.operations.approvals.agenda import rules_of
@@ -66,7 +67,7 @@ class Task:
         """The verb that comes before the title, such as Approve. Without a title, it is the whole step."""
         if self.step is None:
             return "Approve"
-        return self.step.action.value if self.title else self.step.what[:1].upper() + self.step.what[1:]
+        return self.step.action.value if self.title else capitalized(self.step.what)
 
     @property
     def verb(self) -> str:
@@ -118,14 +119,13 @@ def request_of(step: NextStep) -> DecisionRequest:
     return DecisionRequest(step.who or "", verb, step.count or 1, barred, frozenset(), step.by)
 
 
-def tasks(objects: ReadableObjects, namespaces: Iterable[str], now: datetime | None) -> Iterator[Task]:
+def _tasks(objects: ReadableObjects, namespaces: Sequence[str], now: datetime) -> Iterator[Task]:
     """The steps that people can take on the changes, promotions, and releases in these namespaces, each once.
 
     An approval whose turn has not come is among them, because the board may give it nevertheless.
     """
-    selected, now = list(namespaces), now or datetime.now(UTC)
     for model in _SUBJECTS:
-        for obj in objects.all(model, selected):
+        for obj in objects.all(model, namespaces):
             for step in objects.steps_of(obj, now):
                 is_early_approval = step.action is StepAction.APPROVE and step.at is None
                 if step.is_on(obj.kind, obj.metadata) and (is_due(step, now) or is_early_approval):
@@ -172,7 +172,7 @@ async def for_person(visit: Visit, objects: ReadableObjects, namespaces: Iterabl
     """What the person is asked for, the most urgent first, and approvals that are not ready last. Raises PortError."""
     selected = list(namespaces)
     rule_tasks = await _rules_to_approve(visit, objects, selected) if selected else []
-    own = await _own(visit, objects, (*tasks(objects, selected, visit.now), *rule_tasks))
+    own = await _own(visit, objects, (*_tasks(objects, selected, visit.now), *rule_tasks))
     promotions = objects.all(Promotion, selected) if any(each.rule for each in own) else ()
     awaited = [step for each in promotions for step in current(each.status.next_steps, visit.now)]
 

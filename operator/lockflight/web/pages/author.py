@@ -5,8 +5,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from aiohttp import web
-
 from lockflight.api.change_records import REQUESTER
 from lockflight.api.changerequest import ChangeRequest, Strategy
 from lockflight.api.common import ChangeType, Tier
@@ -40,26 +38,6 @@ _Prepare = Callable[[PageSession, ChangeRequest, Form], Action]
 """Completes a form that has its title and its way back."""
 
 
-async def edit(visit: Visit) -> web.Response:
-    """``/edit/{stack}/{name}``."""
-    return await forms.respond(visit, _edit_form)
-
-
-async def answer(visit: Visit) -> web.Response:
-    """``/answer/{stack}/{name}``."""
-    return await forms.respond(visit, _answer_form)
-
-
-async def end_hold(visit: Visit) -> web.Response:
-    """``/end-hold/{stack}/{name}``."""
-    return await forms.respond(visit, _end_hold_form)
-
-
-async def cancel(visit: Visit) -> web.Response:
-    """``/cancel/{stack}/{name}``."""
-    return await forms.respond(visit, _cancel_form)
-
-
 async def _form(
     visit: Visit, values: Values, verb: str, why_not: Callable[[ChangeRequest], str | None], complete: _Prepare
 ) -> Form:
@@ -78,7 +56,9 @@ def _result(visit: Visit, change: ChangeRequest, sent: str) -> str:
     return visit.link("changes", change.metadata.namespace, change.metadata.name, sent=sent)
 
 
-async def _edit_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def edit(visit: Visit, values: Values) -> Form:
+    """``/edit/{stack}/{name}``."""
     stack = visit.request.match_info["stack"]
     may_submit = await visit.person.may(Right("submit", APPROVAL_ROLES, stack, REQUESTER))
 
@@ -209,7 +189,9 @@ def _statements(visit: Visit, change: ChangeRequest, fields: Sequence[Field], va
     return statements
 
 
-async def _answer_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def answer(visit: Visit, values: Values) -> Form:
+    """``/answer/{stack}/{name}``."""
     fields = [Field("comment", "Your answer", "textarea", required=True)]
 
     def complete(app: PageSession, change: ChangeRequest, form: Form) -> Action:
@@ -245,7 +227,10 @@ async def _answer_form(visit: Visit, values: Values) -> Form:
     return await _form(visit, values, "Answer the deferral of", why_not_answerable, complete)
 
 
-async def _end_hold_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def end_hold(visit: Visit, values: Values) -> Form:
+    """``/end-hold/{stack}/{name}``."""
+
     def complete(app: PageSession, change: ChangeRequest, form: Form) -> Action:
         holds = [each for each in inherited_holds(change) if not each.open_in]
 
@@ -273,7 +258,9 @@ async def _end_hold_form(visit: Visit, values: Values) -> Form:
     return await _form(visit, values, "End the inherited hold of", why_no_hold_to_end, complete)
 
 
-async def _cancel_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def cancel(visit: Visit, values: Values) -> Form:
+    """``/cancel/{stack}/{name}``."""
     fields = [Field("reason", "Why is it canceled?", "textarea", required=True)]
 
     def complete(app: PageSession, change: ChangeRequest, form: Form) -> Action:

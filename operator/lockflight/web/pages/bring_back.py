@@ -1,7 +1,5 @@
 """Renders the form that promotes releases again after a fix has displaced them from the test environments."""
 
-from aiohttp import web
-
 from lockflight.operations.releases.bring_back import bring_back, missing_hotfixes
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
@@ -10,12 +8,9 @@ from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 
-async def show(visit: Visit) -> web.Response:
+@forms.page
+async def show(visit: Visit, values: Values) -> Form:
     """``/bring-back/{stack}/{name}``: an application."""
-    return await forms.respond(visit, _form)
-
-
-async def _form(visit: Visit, values: Values) -> Form:
     stack, application = visit.request.match_info["stack"], visit.request.match_info["name"]
     title, back = f"Bring back the displaced releases of {application}", actions.pipeline_of(visit, stack, application)
 

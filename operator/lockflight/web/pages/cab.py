@@ -26,7 +26,7 @@ from lockflight.policy.approvals.asked_roles import DecisionRequest
 from lockflight.policy.approvals.ratifications import decision_words
 from lockflight.policy.approvals.rights import APPROVE
 from lockflight.policy.calendar.meetings import Meeting, meetings
-from lockflight.policy.calendar.times import InvalidTime, read_day
+from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.account.request import risk_reasons
 from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.emergency_debts import owes_ratification
@@ -34,7 +34,7 @@ from lockflight.policy.supply_chain.scans.summary import scan_rows
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web import decisions
 from lockflight.web.decisions import Given, Unsent, Version
-from lockflight.web.pages.calendar import followed_calendars
+from lockflight.web.pages.calendar import date_in, followed_calendars
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 from lockflight.web.waiting import request_of, rule_link
@@ -218,12 +218,12 @@ async def decide(visit: Visit) -> web.Response:
     ticked = _ticked(form)
     if not ticked:
         return await show(visit, Unsent.of(form), "No change was ticked: tick those that you decide on.")
-    errors = ticked[0].given.errors
+    errors = ticked[0].given.vote.errors
     objects = await visit.objects(await visit.stacks())
     changes = [objects.get(ChangeRequest, each.namespace, each.name) for each in ticked]
     rows = [(each, change) for each, change in zip(ticked, changes, strict=True) if change is not None]
     # Something may have happened since the agenda, or the list to confirm, was shown.
-    is_approval = ticked[0].given.decision == "Approved"
+    is_approval = ticked[0].given.vote.choice == "Approved"
     left_out = [each for each, change in rows if is_approval and view.to_discuss(change)]
     if "send" not in form or errors:
         if not rows:
@@ -299,11 +299,7 @@ async def minutes_of(visit: Visit) -> tuple[Document, view.Agenda]:
 
 
 def _day(visit: Visit) -> date:
-    text = visit.request.query.get("day")
-    try:
-        return read_day(text) if text else visit.now.astimezone(visit.zone).date()
-    except ValueError as error:
-        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from error
+    return date_in(visit.request.query.get("day")) or visit.now.astimezone(visit.zone).date()
 
 
 async def _stacks(visit: Visit) -> list[str]:
@@ -338,13 +334,11 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
         )
         for change, asked, free, waits_for in item_rows
     ]
-    return sorted(
-        items, key=lambda i: (_start(i.change, visit.now), i.change.metadata.namespace, i.change.metadata.name)
-    )
+    return sorted(items, key=lambda each: _order(each.change, visit.now))
 
 
-def _start(change: ChangeRequest, now: datetime) -> datetime:
-    return view.earliest_start(change) or now
+def _order(change: ChangeRequest, now: datetime) -> tuple[datetime, str, str]:
+    return view.earliest_start(change) or now, change.metadata.namespace, change.metadata.name
 
 
 def _meetings(visit: Visit, objects: ReadableObjects, stacks: Iterable[str]) -> list[Meeting]:

@@ -196,7 +196,7 @@ def _entries(
 
 def _trial(visit: Visit, objects: ReadableObjects, stacks: Sequence[str], zone: ZoneInfo) -> list[str] | None:
     """What a freeze with the dates in the query and the defaults of its form would hold; None without dates."""
-    start, end = (_date(visit.request.query.get(name)) for name in ("from", "to"))
+    start, end = (date_in(visit.request.query.get(name)) for name in ("from", "to"))
     if start is None or end is None:
         return None
     if end < start:
@@ -246,7 +246,8 @@ def _month(text: str | None, today: date) -> date:
         raise web.HTTPBadRequest(text=f"{text} is not a month: write one such as 2026-12.") from error
 
 
-def _date(text: str | None) -> date | None:
+def date_in(text: str | None) -> date | None:
+    """The day in a parameter of the address; None if it is empty. Raises HTTPBadRequest."""
     if not text:
         return None
     try:

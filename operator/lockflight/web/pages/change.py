@@ -196,8 +196,8 @@ def _can_start(change: ChangeRequest) -> bool:
 
 async def _may_accept_drift(visit: Visit, material: view.ChangeDiff) -> bool:
     """Whether there is drift, and the person may edit the change so that it accepts it."""
-    change, phase = material.change, material.change.status.phase
-    is_open = not change.status.used_by and not (phase and phase.ended) and material.release is not None
+    change = material.change
+    is_open = not change.status.used_by and not change.status.has_ended and material.release is not None
     right = Right("patch", CHANGE_REQUEST.plural, change.metadata.namespace, change.metadata.name)
     return is_open and any(each.drift for each in material.environments) and await visit.person.may(right)
 

@@ -7,8 +7,6 @@ from datetime import datetime, timedelta
 from textwrap import shorten
 from typing import Final
 
-from aiohttp import web
-
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Meta, Tier, abridged, counted
 from lockflight.api.environment import Environment
@@ -44,17 +42,9 @@ _STAYS_UNTIL_APPROVED: Final = "Lifting needs approval. Until then, the freeze s
 _EXEMPT: Final = ((ChangeType.EMERGENCY.value, "Emergency changes"), (ChangeType.STANDARD.value, "Standard changes"))
 
 
-async def declare(visit: Visit) -> web.Response:
+@forms.page
+async def declare(visit: Visit, values: Values) -> Form:
     """``/freeze``: ``stack``, ``start``, and ``end`` propose values."""
-    return await forms.respond(visit, _declare_form)
-
-
-async def lift(visit: Visit) -> web.Response:
-    """``/lift/{stack}/{name}``."""
-    return await forms.respond(visit, _lift_form)
-
-
-async def _declare_form(visit: Visit, values: Values) -> Form:
     visible, root = await visit.stacks(), visit.site.root
     namespaces = await offers.freezable(visit, visible)
     form = Form(title="Declare a freeze", back=Line("Calendar", visit.link("calendar")))
@@ -100,11 +90,10 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
     happens = list(_effects(visit, values, objects, stacks, freeze))
     if not await offers.for_freeze(visit, freeze):
         happens.append(Line("You cannot lift it yourself.", detail="Approvers and governors can."))
-    problems = []
+    warnings = []
     if (wanted := values.get("stack")) and wanted != namespace:
         choices = ", ".join(name for name in namespaces if name != root) or "none"
-        problems.append(f"you can freeze no stack {wanted}, only {choices}")
-    warnings = [Line(actions.sentence(problem)) for problem in problems]
+        warnings.append(Line(f"You can freeze no stack {wanted}, only {choices}."))
     basis = [form.basis, [(line.text, line.detail) for line in (*warnings, *happens)]]
     return replace(form, warnings=warnings, happens=happens, basis=basis)
 
@@ -224,7 +213,9 @@ def _command(app: PageSession, values: Values, spec: FreezeWindowSpec) -> str:
     return "" if values.get("start") else " ".join([app.command("freeze now --reason WHY"), *options])
 
 
-async def _lift_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def lift(visit: Visit, values: Values) -> Form:
+    """``/lift/{stack}/{name}``."""
     namespace, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     title, back = "Lift a freeze", Line("Calendar", visit.link("calendar"))
     fields = [Field("reason", "Why is it lifted?", "textarea", required=True)]

@@ -45,17 +45,9 @@ _REASON: Final = Field("reason", "Why is it rolled back?", "textarea", help="The
 _CHANGE_FIELDS: Final = (replace(_REASON, required=True), change_fields.ASSESSMENT)
 
 
-async def roll_back(visit: Visit) -> web.Response:
+@forms.page
+async def roll_back(visit: Visit, values: Values) -> Form:
     """``/rollback/{stack}/{environment}/{name}``: an application, to the release before or to that in ``to``."""
-    return await forms.respond(visit, _rollback_form)
-
-
-async def emergency(visit: Visit) -> web.Response:
-    """``/emergency/{stack}/{environment}/{name}``: roll back in an emergency, or deploy the release in ``deploy``."""
-    return await forms.respond(visit, _emergency_form)
-
-
-async def _rollback_form(visit: Visit, values: Values) -> Form:
     stack, environment, application = _place(visit)
     title, current_values = f"Roll back {application} in {environment}", _wants_current_values(visit)
     back = actions.pipeline_of(visit, stack, application)
@@ -127,7 +119,9 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
     return await actions.action_form(visit, values, stack, title, back, prepare)
 
 
-async def _emergency_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def emergency(visit: Visit, values: Values) -> Form:
+    """``/emergency/{stack}/{environment}/{name}``: roll back in an emergency, or deploy the release in ``deploy``."""
     stack, environment, application = _place(visit)
     fix = visit.request.query.get("deploy")
     current_values = not fix and _wants_current_values(visit)
@@ -159,7 +153,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
             order = retreat.order(target)
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
 
-        def emergency(app: PageSession, values: Values) -> emergencies.Emergency:
+        def described(app: PageSession, values: Values) -> emergencies.Emergency:
             incident = _incident(visit, values)
             return emergencies.Emergency(
                 release,
@@ -175,10 +169,10 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 ),
             )
 
-        way = emergencies.environments_to_pass(app, emergency(app, actions.placeholders(fields)))
+        way = emergencies.environments_to_pass(app, described(app, actions.placeholders(fields)))
 
         def write(app: PageSession, values: Values) -> str:
-            request = emergency(app, values)
+            request = described(app, values)
             change, _ = emergencies.ensure_emergency_change(app, request)
             name, reason = change["metadata"]["name"], None if fix else request.reason
             promotion, _ = ensure_promotion(

@@ -2,8 +2,6 @@
 
 from collections.abc import Iterator
 
-from aiohttp import web
-
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.operations.calendar.freezes import hold_release
@@ -22,27 +20,21 @@ from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 
-async def abort(visit: Visit) -> web.Response:
-    """``/abort/{stack}/{name}``: a promotion."""
-    return await forms.respond(visit, _abort_form)
-
-
-async def hold(visit: Visit) -> web.Response:
+@forms.page
+async def hold(visit: Visit, values: Values) -> Form:
     """``/hold/{stack}/{name}``: a release."""
-    return await forms.respond(visit, lambda visit, values: _hold_form(visit, values, holds=True))
+    return await _hold_form(visit, values, holds=True)
 
 
-async def resume(visit: Visit) -> web.Response:
+@forms.page
+async def resume(visit: Visit, values: Values) -> Form:
     """``/resume/{stack}/{name}``: a release that is on hold."""
-    return await forms.respond(visit, lambda visit, values: _hold_form(visit, values, holds=False))
+    return await _hold_form(visit, values, holds=False)
 
 
-async def continue_canary(visit: Visit) -> web.Response:
+@forms.page
+async def continue_canary(visit: Visit, values: Values) -> Form:
     """``/canary/{stack}/{name}``: the paused canary of a promotion; with ``canary``, that one of several."""
-    return await forms.respond(visit, _canary_form)
-
-
-async def _canary_form(visit: Visit, values: Values) -> Form:
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     address = visit.link("promotions", stack, name)
     title, back = f"Resume the canary of {name}", Line(f"promotion {name}", address)
@@ -78,7 +70,9 @@ async def _canary_form(visit: Visit, values: Values) -> Form:
     return await actions.action_form(visit, values, stack, title, back, prepare)
 
 
-async def _abort_form(visit: Visit, values: Values) -> Form:
+@forms.page
+async def abort(visit: Visit, values: Values) -> Form:
+    """``/abort/{stack}/{name}``: a promotion."""
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     address = visit.link("promotions", stack, name)
     title, back = f"Abort promotion {name}", Line(f"promotion {name}", address)

@@ -4,7 +4,6 @@ Nodes are HTML, and only the lines are SVG: text in SVG does not wrap, and a lay
 The slots of a column share its height equally, so the server knows in percent where each line ends.
 """
 
-import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
@@ -96,7 +95,7 @@ async def application(visit: Visit) -> web.Response:
         raise web.HTTPNotFound(text=f"There is no release {selected} of {name} in {namespace}.")
     running = {target.release for place in places.values() for target in place.targets}
     listed = {selected, *moving, *running, *highest[:_MAX_RELEASES]}
-    releases = await _in_full(visit, (own[each] for each in highest if each in listed))
+    releases = await visit.person.in_full(own[each] for each in highest if each in listed)
     release = next((each for each in releases if each.metadata.name == selected), None)
     offered = await offers.StackOffers.of(visit, objects, namespace)
     latest = sorted(promotions, key=lambda each: str(each.metadata.creation_timestamp or ""))[-_MAX_PROMOTIONS:]
@@ -105,7 +104,7 @@ async def application(visit: Visit) -> web.Response:
     bases = {each.spec.based_on.name for each in own.values() if each.spec.based_on}
     related = (each for each in own.values() if each.spec.based_on or each.metadata.name in bases)
     known = _for_forecast(
-        objects, pipeline, visit.site.root, (*related, *promotions, *releases, *await _in_full(visit, latest))
+        objects, pipeline, visit.site.root, (*related, *promotions, *releases, *await visit.person.in_full(latest))
     )
     main = await waiting.main_step(visit, objects, objects.steps_of(release, visit.now)) if release else None
     return visit.page(
@@ -163,12 +162,6 @@ def _other_gates(pipeline: Pipeline, promotion: Promotion) -> list[tuple[str, He
         if gate is closed[0] or not goes_without_saying(gate.reason, [each.reason for each in closed]):
             gates.setdefault(gate_headline(gate, pipeline.now, pipeline.zone, change), gate.name)
     return [(name, headline) for headline, name in gates.items()][1:]
-
-
-async def _in_full[T: (Release, Promotion)](visit: Visit, objects: Iterable[T]) -> list[T]:
-    """These objects with their details, without those that were deleted meanwhile. Raises PortError."""
-    read = (visit.person.get(type(each), each.metadata.namespace, each.metadata.name) for each in objects)
-    return [each for each in await asyncio.gather(*read) if each is not None]
 
 
 def _for_forecast(

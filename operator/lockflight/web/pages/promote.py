@@ -4,8 +4,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
-from aiohttp import web
-
 from lockflight.api.change_records import REQUESTER
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Tier
@@ -43,13 +41,10 @@ ROLLBACK_FIELDS: Final = change_fields.rollback(None, None)
 """For a release that Helm cannot roll back."""
 
 
-async def promote(visit: Visit) -> web.Response:
+@forms.page
+async def promote(visit: Visit, values: Values) -> Form:
     """``/promote/{stack}/{environment}/{name}``. For a new change, ``standard`` names its pattern, or ``replaces``
     the candidate whose place the release takes."""
-    return await forms.respond(visit, _form)
-
-
-async def _form(visit: Visit, values: Values) -> Form:
     stack, environment, name = (visit.request.match_info[part] for part in ("stack", "environment", "name"))
     wanted = (Right("create", CHANGE_REQUEST.plural, stack), Right("submit", APPROVAL_ROLES, stack, REQUESTER))
     verbs = {right.verb for right in await visit.person.may_each(wanted)}

@@ -1,7 +1,6 @@
 """Renders two documents of ``lockflight report`` as pages: a release note, and the history of an environment."""
 
-import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from itertools import compress
@@ -24,7 +23,6 @@ from lockflight.web.pipelines import pipeline_of
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
-_AT_ONCE: Final = 16
 _DAYS: Final = (30, 90, 365)
 _FIRST_OF_ENVIRONMENT: Final = ("Not included", "Changed by hand", "Running releases", "Figures", "Deployments")
 
@@ -89,20 +87,9 @@ async def _with_details(visit: Visit, material: Material) -> Material:
     return replace(
         material,
         environments=await visit.person.list_all(Environment, material.stack),
-        promotions=await _each(visit, material.promotions),
-        changes=await _each(visit, material.changes),
+        promotions=await visit.person.in_full(material.promotions),
+        changes=await visit.person.in_full(material.changes),
     )
-
-
-async def _each[T: Source](visit: Visit, objects: Iterable[T]) -> list[T]:
-    """These objects in full, without those that were deleted meanwhile. Raises PortError."""
-    at_once = asyncio.Semaphore(_AT_ONCE)
-
-    async def one(obj: T) -> T | None:
-        async with at_once:
-            return await visit.person.get(type(obj), obj.metadata.namespace, obj.metadata.name)
-
-    return [obj for obj in await asyncio.gather(*map(one, objects)) if obj is not None]
 
 
 def _for_page(document: Document, subject: str, first: Sequence[str] = ()) -> Document:
