@@ -1,5 +1,6 @@
 """``lockflight train`` says who has to act next so that a release makes its train, and by when."""
 
+from dataclasses import replace
 from typing import Any
 
 from lockflight.cli.approvals.rights import RoleHolders
@@ -128,3 +129,13 @@ async def test_the_web_page_names_who_has_to_do_what_and_by_when() -> None:
     assert first[3].startswith("system-test: report the result of pen-test")
     assert first[4:] == ("security", "Thu 2026-12-24 10:00 CET")
     assert "requester" in [row[4] for row in others]
+
+
+async def test_a_change_of_another_stack_is_listed_even_if_one_on_the_train_has_its_name() -> None:
+    bank = await opened("2026-12-21")
+    await bank.ask("chg-1", await bank.build("payments", "2.4.0"), schedule=JANUARY)
+    now = bank.clock.now()
+    stack = StackObjects("payments", "lockflight-system", await bank.objects(), now)
+    (calendar,), own = stack.train_calendars(), stack.train_content()
+    view = train_view(calendar, find_train(calendar, TRAIN, now), [own, replace(own, name="cards", releases=())], now)
+    assert [(each.stack, each.name) for each in view.others] == [("cards", "chg-1")]

@@ -447,7 +447,7 @@ def train_view(
         train=train,
         now=now,
         passengers=tuple(sorted(passengers, key=lambda p: (order.index(p.standing), p.stack, p.application))),
-        others=tuple(_other_changes(train, contents, {row.change for row in passengers if row.change})),
+        others=tuple(_other_changes(train, contents, {(row.stack, row.change) for row in passengers})),
         frozen=describe_frozen_train(frozen, calendar) if frozen else None,
         unapproved=_unapproved(calendar),
         frozen_by=frozen,
@@ -1135,13 +1135,15 @@ def decisive_delay(path: ReleasePath, train: TrainStatus) -> Delay | None:
     return max(causes, key=lambda delay: delay.until, default=None)
 
 
-def _other_changes(train: TrainStatus, stacks: Sequence[StackContent], listed: set[str]) -> list[OtherChange]:
+def _other_changes(
+    train: TrainStatus, stacks: Sequence[StackContent], listed: Collection[tuple[str, str | None]]
+) -> list[OtherChange]:
     other_changes = []
     for content in stacks:
         for change in content.changes:
             schedule, phase = change.spec.schedule, change.status.phase
             unused = change.status.has_ended and not change.status.used_by
-            if schedule is None or unused or change.metadata.name in listed or change.spec.unauthorized:
+            if schedule is None or unused or (content.name, change.metadata.name) in listed or change.spec.unauthorized:
                 continue
             if set(content.production).isdisjoint(change.spec.environments):
                 continue
