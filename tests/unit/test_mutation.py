@@ -115,16 +115,19 @@ import door, threading
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 door.opens(4)
 def test_enough(tmp_path): assert door.opens(4)
+def test_endless():
+    while True: pass
 def test_turn(): door.turn()
 def test_wait(): door.wait(threading.Event())
 def test_broken(): assert door.opens(0)
 """
 RUN = """
 import importlib, sys
-from tests.on_demand.mutation import __main__, targets, trial
+from tests.on_demand.mutation import __main__, reach, targets, trial
 from tests.on_demand.mutation.mutants import units_of
 here = targets.ROOT = targets.Path.cwd()
 targets.files, targets.TESTS, trial._PATIENCE = lambda: [here / "door.py"], ("test_door.py",), 0.2
+reach._MAX_SECONDS = 1
 __main__._units = lambda: units_of(importlib.import_module("door"))
 sys.exit(__main__.main())
 """
@@ -158,6 +161,7 @@ def test_a_run_lists_the_survivors_and_the_next_one_resumes(tmp_path):
         "door:13: without `bell.set`": "test_wait",
     }
     assert "fails without any mutant: test_door.py::test_broken" in output
+    assert "takes more than 1 s: test_door.py::test_endless" in output
     assert "`count >= DOUBLE` -> `True` (0 of 0 tests)" in output
     assert "The tests noticed 7 of 9 mutants." in output
     assert run()[1] == log

@@ -14,7 +14,7 @@ from tests.on_demand.mutation import forks, swapping
 from tests.on_demand.mutation.mutants import Mutant, Unit
 from tests.on_demand.mutation.targets import SECONDS_PER_MODULE, STORIES, TOLD_IN_STORIES
 
-_MAX_SECONDS = 120
+_MAX_SECONDS = 60
 _RARE = 200
 """A path that more tests take is a usual one."""
 
@@ -33,16 +33,21 @@ def record(
     missing = [module for module in modules if renew or not files[module[0].path].exists()]
 
     def keep(share: Sequence[Sequence[pytest.Item]]) -> None:
+        running, done = "", 0
         for message in forks.forked(partial(_record, share, units)):
             if message == forks.HANGS:
-                raise RuntimeError(f"a test takes more than {_MAX_SECONDS} s without any mutant: run `make times`")
-            files[Path(message["path"])].write_text(json.dumps(message))
+                print(f"Left out, because it takes more than {_MAX_SECONDS} s: {running}", flush=True)
+                rest = ([item for item in module if item.nodeid != running] for module in share[done:])
+                keep([module for module in rest if module])
+            elif not (running := message.get("starts", "")):
+                files[Path(message["path"])].write_text(json.dumps(message))
+                done += 1
 
     if missing:
         print(f"Recording what {sum(map(len, missing))} tests reach.", flush=True)
         list(forks.side_by_side([partial(keep, missing[job::jobs]) for job in range(jobs)], jobs))
     names = {item.nodeid for item in items}
-    recorded = (json.loads(file.read_text()) for file in files.values())
+    recorded = (json.loads(file.read_text()) for file in files.values() if file.exists())
     tests: dict[str, dict] = {}
     as_set = cache(lambda text: frozenset(text.split()))
     for module in recorded:
@@ -63,6 +68,7 @@ def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> 
         for item in _first_cases_first(module):
             if forks.processor_time() > deadline and item.get_closest_marker("slow"):
                 continue
+            yield {"starts": item.nodeid}
             seen.clear()
             swapping.forget_results(cached)
             forks.limit(_MAX_SECONDS)
