@@ -449,14 +449,17 @@ async def test_a_change_that_is_in_time_on_monday_morning_is_not_told_to_expect_
     assert "earliest start Thu 2027-02-25" in await company.run("jo", f"plan {release} --env production")
 
 
-async def test_a_critical_date_in_a_waiting_edit_is_to_be_decided_before_the_train(company):
+async def test_a_critical_date_in_a_waiting_edit_is_told_before_the_train_and_nobody_is_asked_to_approve_it(company):
     release = await accepted_candidate(company)
     dates = company.cluster.raw("ReleaseCalendar", ROOT, "releases")["spec"]["criticalDates"]
     audit = {"name": "audit", "date": "2027-02-24", "freeze": {"before": "2d", "after": "2d"}, "tiers": ["Production"]}
     await company.edit_rule("ReleaseCalendar", "releases", criticalDates=[*dates, audit])
-    first, *_ = await steps(company, "Release", release)
-    assert (first["action"], first["object"]["kind"]) == ("Approve", "ReleaseCalendar")
-    assert "if that edit is rejected" in first["why"]
+    (only,) = await steps(company, "Release", release)
+    assert only["action"] == "Wait"
+    assert f"reject it with lockflight -n {ROOT} rule reject lfcal/releases" in only["why"]
+    await company.run("carl", f"-n {ROOT} rule reject lfcal/releases --comment Needless")
+    await company.until("2027-02-23")
+    assert await company.running("production") == {"app": "1.1.0"}
 
 
 async def test_a_freeze_without_an_end_names_its_override_and_plan_blames_no_schedule(company):
@@ -583,9 +586,9 @@ async def test_a_waiting_edit_that_extends_a_freeze_is_named_with_what_its_rejec
     await company.edit_rule("FreezeWindow", "audit", end="2027-03-01T00:00:00")
     await company.until("2027-02-23")
 
-    first, *_ = await steps(company, "Release", release)
-    assert (first["who"], first["object"]["name"]) == ("cab", "audit")
-    assert "rejected, the freeze does not apply" in first["why"]
+    (only,) = await steps(company, "Release", release)
+    assert only["action"] == "Wait"
+    assert "rule reject lffw/audit" in only["why"]
 
 
 async def test_a_waiting_edit_that_exempts_hotfixes_comes_instead_of_lifting_the_freeze(company):

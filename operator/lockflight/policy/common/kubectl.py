@@ -43,6 +43,12 @@ def approve_edit_arguments(obj: ChangeRequest | Rule, options: str = "") -> str:
     return " ".join(filter(None, (what, options, f"--generation {meta.generation}")))
 
 
+def reject_command(rule: Rule) -> str:
+    """The command that rejects the waiting edit of a rule."""
+    meta = rule.metadata
+    return f"lockflight -n {meta.namespace} rule reject {BY_NAME[rule.kind].short}/{meta.name} --comment WHY"
+
+
 def confirm_command(change: ChangeRequest, role: str) -> str:
     """The command that confirms the conditions that were set in this role, which is an approval, too."""
     meta, plan = change.metadata, change.status.plan_digest

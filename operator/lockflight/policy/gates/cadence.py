@@ -25,6 +25,7 @@ from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, describe_unknown_moves, trains
 from lockflight.policy.common.commands import emergency_rollback_command
 from lockflight.policy.common.gate_steps import new_version, platform_repairs, wait_until
+from lockflight.policy.common.kubectl import reject_command
 from lockflight.policy.common.steps import patch_spec, step
 from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Bearing, Gate, Opening, Skip
@@ -300,11 +301,11 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
         later = current
     if later is None:
         return None
-    meta, tier = calendar.metadata, "production" if is_production else "UAT"
+    tier = "production" if is_production else "UAT"
     message = (
         f"train {name} is held, because an edit of calendar {calendar_key(calendar)} would delay it to "
         f"{local_and_utc(opens(later), zone)} in {tier}, and waits for approval; if the edit is undone, or rejected "
-        f"with lockflight -n {meta.namespace} rule reject lfcal/{meta.name} --comment WHY, {otherwise}"
+        f"with {reject_command(calendar)}, {otherwise}"
     )
     steps = _approval_steps(calendar, f"delays train {name}")
     if len(later.missed) == len(row.missed):

@@ -16,6 +16,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_approved, as_written
+from lockflight.api.models import Rule
 from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.reasons import Reason
@@ -39,6 +40,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER, critical_days
 from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
 from lockflight.policy.common.gate_steps import wait_until
+from lockflight.policy.common.kubectl import reject_command
 from lockflight.policy.common.steps import patch_spec, step
 from lockflight.policy.common.verdicts import Verdict, passed, waiting
 from lockflight.policy.gates.assumed_change import with_approvals
@@ -178,8 +180,8 @@ def _with_steps(
     """Return the verdict with the way past the freezes: wait for their end, or lift those that have none.
 
     An emergency should not wait for the end of a freeze that it can override. For other changes, an override voids the
-    approvals, so it is only mentioned where waiting is no answer. If a pending decision on a freeze, the calendar, or
-    the change would open the gate, that object becomes the verdict's blocker, so that its steps are shown.
+    approvals, so it is only mentioned where waiting is no answer. If a pending approval of a freeze or of the change
+    would open the gate, that object becomes the verdict's blocker, so that its steps are shown.
     """
     change, request = inputs.change, inputs.request
     rows = [
@@ -218,19 +220,30 @@ def _with_steps(
     verdict = verdict.opened_by(*steps)
     if lifts := [each for each in declared if _ends_if_approved(inputs, each, now)]:
         return verdict.behind(*lifts)
-    # An edit that widens a freeze holds at once, so here it is a rejection that opens the gate.
-    widened = [each for each in declared if has_open_edit(each) and _holds(inputs, each, now)]
-    if widened := [each for each in widened if not _holds(inputs, as_approved(each), now)]:
-        message = f"{verdict.message}; if the edit that waits is rejected, the freeze does not apply"
-        return replace(verdict, message=message).behind(*widened)
-    # A critical date that an edit of the calendar adds holds at once, too.
-    if (calendar := inputs.objects.calendar) is not None and has_open_edit(calendar) and not is_exempt:
-        added = [each.freeze for each in critical_days(calendar, range(now.year - 1, now.year + 2)) if each.is_edit]
-        if any(each.freeze in added for each in closing):
-            message = f"{verdict.message}; if that edit is rejected, its dates do not count"
-            return replace(verdict, message=message).behind(calendar)
     # The change will be exempt once it is approved, so its approvals are what opens the gate.
-    return verdict.behind(change) if change is not None and is_exempt else verdict
+    if change is not None and is_exempt:
+        return verdict.behind(change)
+    return _unless_rejected(verdict, _stopping_edits(inputs, [each.freeze for each in closing], now))
+
+
+def _stopping_edits(inputs: GateInput, closing: Sequence[FreezeWindow], now: datetime) -> list[Rule]:
+    """Return the rules whose waiting edits close the gate: a wider freeze and a new critical date hold at once."""
+    uids, calendar = {each.metadata.uid for each in closing}, inputs.objects.calendar
+    edited = (each for each in inputs.objects.freezes if each.metadata.uid in uids and has_open_edit(each))
+    rules: list[Rule] = [e for e in edited if _holds(inputs, e, now) and not _holds(inputs, as_approved(e), now)]
+    if calendar is not None and has_open_edit(calendar):
+        days = critical_days(calendar, range(now.year - 1, now.year + 2))
+        rules += [calendar] if any(each.is_edit and each.freeze in closing for each in days) else []
+    return rules
+
+
+def _unless_rejected(verdict: Verdict, edited: Sequence[Rule]) -> Verdict:
+    """Say how to reject the edits. No step asks for their approval, which would leave the gate closed."""
+    if not edited:
+        return verdict
+    way = f"; to undo what a waiting edit has added, reject it with {' and '.join(map(reject_command, edited))}"
+    steps = (each.with_fields(why=each.why and each.why + way) for each in verdict.steps)
+    return replace(verdict, message=verdict.message + way).opened_by(*steps).because_of(*edited)
 
 
 def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | None:
