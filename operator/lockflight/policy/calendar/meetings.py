@@ -13,7 +13,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.releasecalendar import CabMeeting, ReleaseCalendar
 from lockflight.policy.calendar.recurrence import Recurrence, recurrence
-from lockflight.policy.calendar.times import InvalidTime, add_time_span, apply_offset
+from lockflight.policy.calendar.times import add_time_span, apply_offset
 from lockflight.policy.calendar.trains import Trains, trains
 
 MEETING_LENGTH: Final = timedelta(hours=1)
@@ -119,10 +119,7 @@ def _rules(calendar: ReleaseCalendar) -> tuple[CabMeeting, ...]:
 
 def _recurrence(calendar: ReleaseCalendar, rule: CabMeeting) -> Recurrence:
     start = f"{calendar.spec.first_day}T{rule.at}:00"
-    try:
-        return recurrence(rule.rrule, start, calendar.spec.time_zone, MEETING_LENGTH, f"spec.cab.meetings[{rule.name}]")
-    except InvalidTime as error:
-        raise InvalidTime(str(error)) from error
+    return recurrence(rule.rrule, start, calendar.spec.time_zone, MEETING_LENGTH, f"spec.cab.meetings[{rule.name}]")
 
 
 def _meeting(calendar_trains: Trains, rule: CabMeeting, start: datetime) -> Meeting:

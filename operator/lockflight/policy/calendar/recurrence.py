@@ -139,22 +139,21 @@ def recurrence(
     Returns the same object for the same arguments, because it caches results.
     """
     result = _recurrence(rrule, start, time_zone, duration, field)
-    if isinstance(result, InvalidTime):
-        raise result
+    if isinstance(result, str):
+        raise InvalidTime(result)
     return result
 
 
 @lru_cache(maxsize=8192)
-def _recurrence(rrule: str, start: str, time_zone: str, duration: timedelta, field: str) -> Recurrence | InvalidTime:
+def _recurrence(rrule: str, start: str, time_zone: str, duration: timedelta, field: str) -> Recurrence | str:
+    """The recurrence, or its problem. A cached exception would keep every caller that it ever reached in memory."""
+    if not timedelta(0) < duration <= LONGEST:
+        return f"{field}.duration is {duration}: allowed is longer than nothing, up to {LONGEST.days}d"
     try:
-        if not timedelta(0) < duration <= LONGEST:
-            msg = f"{field}.duration is {duration}: allowed is longer than nothing, up to {LONGEST.days}d"
-            return InvalidTime(msg)
         first = parse_wall_time(start, "spec.start")
         result = Recurrence(parse_rule(rrule, first, f"{field}.rrule"), first, load_time_zone(time_zone), duration)
-        if next(result.between(datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)), None) is None:
-            msg = f"{field}.rrule {rrule} matches no day from {start} to {horizon(first)}: write one that does"
-            return InvalidTime(msg)
     except InvalidTime as error:
-        return error
+        return str(error)
+    if next(result.between(datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)), None) is None:
+        return f"{field}.rrule {rrule} matches no day from {start} to {horizon(first)}: write one that does"
     return result

@@ -122,45 +122,44 @@ def holidays(
 
     Without a country the weekend is Saturday and Sunday. Raises InvalidTime.
     """
-    result = _holidays(country, subdivision, tuple(dates), field)
-    if isinstance(result, InvalidTime):
-        raise result
-    return result
+    return _holidays(country, subdivision, tuple(dates), field)
 
 
 @lru_cache(maxsize=1024)
-def _holidays(
-    country: str | None, subdivision: str | None, dates: tuple[str, ...], field: str
-) -> Holidays | InvalidTime:
+def _holidays(country: str | None, subdivision: str | None, dates: tuple[str, ...], field: str) -> Holidays:
     days: list[date] = []
     for text in dates:
         try:
             days.append(date.fromisoformat(text))
         except ValueError:
-            return InvalidTime(f"{field}.dates has {text!r}: write days such as 2026-12-24")
-    if country is None:
-        if subdivision is not None:
-            return InvalidTime(f"{field}.subdivision is {subdivision}: give its country too")
-        return Holidays(None, days)
-    calendar = _of_country(country, subdivision, field)
-    return calendar if isinstance(calendar, InvalidTime) else Holidays(calendar, days)
+            msg = f"{field}.dates has {text!r}: write days such as 2026-12-24"
+            raise InvalidTime(msg) from None
+    if country is None and subdivision is not None:
+        msg = f"{field}.subdivision is {subdivision}: give its country too"
+        raise InvalidTime(msg)
+    return Holidays(None if country is None else _of_country(country, subdivision, field), days)
 
 
-def _of_country(country: str, subdivision: str | None, field: str) -> HolidayBase | InvalidTime:
-    countries = {codes[1] for codes in COUNTRIES.values()}
-    if country not in countries:
-        return InvalidTime(f"{field}.country is {country!r}: allowed are the ISO codes {', '.join(sorted(countries))}")
+def _countries() -> list[str]:
+    return sorted({codes[1] for codes in COUNTRIES.values()})
+
+
+def _of_country(country: str, subdivision: str | None, field: str) -> HolidayBase:
+    if country not in _countries():
+        msg = f"{field}.country is {country!r}: allowed are the ISO codes {', '.join(_countries())}"
+        raise InvalidTime(msg)
     try:
         return country_holidays(country, subdiv=subdivision, language="en_US")
     except NotImplementedError:
         parts = ", ".join(country_holidays(country).subdivisions) or "none"
-        return InvalidTime(f"{field}.subdivision is {subdivision!r}: {country} has {parts}")
+        msg = f"{field}.subdivision is {subdivision!r}: {country} has {parts}"
+        raise InvalidTime(msg) from None
 
 
 @lru_cache(maxsize=64)
 def regions_with_more_holidays(country: str, year: int) -> tuple[str, ...]:
     """The subdivisions of a country that have days off which the country alone lacks."""
-    if isinstance(_of_country(country, None, ""), InvalidTime):
+    if country not in _countries():
         return ()
     shared = country_holidays(country, years=year)
     return tuple(

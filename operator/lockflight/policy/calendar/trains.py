@@ -348,13 +348,10 @@ def trains(calendar: ReleaseCalendar) -> Trains:
 def _trains(
     time_zone: str, sprint: api.Sprint | None, train: TrainRule, free: HolidayRule, moved: tuple[MovedTrain, ...]
 ) -> Trains:
-    try:
-        days = holidays(free.country, free.subdivision, free.dates)
-        if sprint is not None:
-            parse_date(sprint.start, "spec.sprint.start")
-        return Trains(sprint, train, load_time_zone(time_zone), days.is_business_day, moved)
-    except InvalidTime as error:
-        raise InvalidTime(str(error)) from error
+    days = holidays(free.country, free.subdivision, free.dates)
+    if sprint is not None:
+        parse_date(sprint.start, "spec.sprint.start")
+    return Trains(sprint, train, load_time_zone(time_zone), days.is_business_day, moved)
 
 
 def describe_unknown_moves(moves: Iterable[MovedTrain]) -> str:
