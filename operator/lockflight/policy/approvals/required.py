@@ -98,14 +98,10 @@ class Count:
         ignored = f"; not counted: {', '.join(self.ignored)}" if self.ignored else ""
         return f"needs {self.describe_missing(decision)}{ignored}"
 
-    def missing_roles(self) -> tuple[tuple[str, str], ...]:
-        """The roles that still need approvals, with their progress, such as ``('cab', '1 of 2')``."""
-        return tuple((n.role, f"{min(self._have(n), n.count)} of {n.count}") for n in self.lacking)
-
     def missing_counts(self) -> tuple[RoleCount, ...]:
         """How many approvals each role lacks. If one person is counted in two roles, one more in any role helps."""
-        roles = {role for role, _ in self.missing_roles()} if not self.rejected_by else set()
-        missing = (n.with_fields(count=max(n.count - self._have(n), 1)) for n in self.needs if n.role in roles)
+        lacking = () if self.rejected_by else self.lacking
+        missing = (need.with_fields(count=max(need.count - self._have(need), 1)) for need in lacking)
         return tuple(missing)[:MAX_ROLES]
 
     def given_toward(self, needs: Iterable[RoleCount]) -> tuple[RoleCount, ...]:
@@ -170,11 +166,18 @@ def merge_governance(own: Governance | None, base: Governance | None, refuse: Re
     if base is None:
         refuse("governance", "given", "absent unless the baseline of the tier sets it")
         return own
-    required = {need.role: need.count for need in base.approvals}
-    for need in own.approvals:
+    return Governance(approvals=merge_needs("governance.approvals", own.approvals, base.approvals, refuse))
+
+
+def merge_needs(
+    field: str, own: Sequence[RoleCount], base: Sequence[RoleCount], refuse: Refuse
+) -> tuple[RoleCount, ...]:
+    """The roles of an environment and its baseline, each with the larger count. Calls ``refuse`` for a smaller one."""
+    required = {need.role: need.count for need in base}
+    for need in own:
         if need.count < required.get(need.role, 0):
-            refuse(f"governance.approvals[{need.role}].count", need.count, f"at least {required[need.role]}")
-    return Governance(approvals=merge_role_counts([base.approvals, own.approvals]))
+            refuse(f"{field}[{need.role}].count", need.count, f"at least {required[need.role]}")
+    return merge_role_counts([base, own])
 
 
 def required_rule_approvals(effective: EffectiveEnvironment) -> tuple[RoleCount, ...]:

@@ -8,6 +8,7 @@ from lockflight.api.in_force import as_written
 from lockflight.api.models import Rule
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.policy.approvals.separation_of_duties import editors_of, same_person
+from lockflight.policy.calendar.unplaced import holds_in
 from lockflight.policy.common.kubectl import approve_command, how_to_approve
 from lockflight.policy.common.steps import step
 
@@ -46,5 +47,5 @@ def purpose_of_edit(rule: Rule) -> str:
 
 def _holds(environment: Environment) -> set[str]:
     """The applications that are on hold there. An empty name stands for all."""
-    held = {name for name, each in (environment.spec.applications or {}).items() if each.hold}
+    held = set(holds_in(environment))
     return held | {""} if environment.spec.hold else held

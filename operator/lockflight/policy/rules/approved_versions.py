@@ -6,7 +6,7 @@ meanwhile.
 """
 
 import json
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -91,7 +91,7 @@ class RuleStatus:
     @property
     def approve_command(self) -> str:
         """The kubectl command that approves the current version."""
-        return how_to_approve(self.rule, self._next_role, self._digest_as_written)
+        return how_to_approve(self.rule, self._roles_to_ask[0], self._digest_as_written)
 
     @property
     def steps(self) -> list[NextStep]:
@@ -112,7 +112,7 @@ class RuleStatus:
                 command=approve_command(rule, f"--role {role}", digest),
                 kubectl=how_to_approve(rule, role, digest),
             )
-            for role in [role for role, _ in self.count.missing_roles()] or [self._next_role]
+            for role in self._roles_to_ask
         ]
 
     @property
@@ -120,9 +120,8 @@ class RuleStatus:
         return self.rule.status.plan_digest if has_edit(self.rule) else self.digest
 
     @property
-    def _next_role(self) -> str:
-        roles = [role for role, _ in self.count.missing_roles()] or [need.role for need in self.count.needs]
-        return roles[0]
+    def _roles_to_ask(self) -> list[str]:
+        return [need.role for need in self.count.lacking or self.count.needs[:1]]
 
 
 def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) -> str:
@@ -130,31 +129,32 @@ def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) ->
 
     For a stack's environment it includes the upstream environments, which change when others are added or deleted.
     """
-    if promotes_from is None:
-        return _digest_in_use(rule, rule_spec_as_written(rule), lambda spec: spec)
-    upstream = list(promotes_from)
-    return _digest_in_use(rule, rule_spec_as_written(rule), lambda spec: {"spec": spec, "promotesFrom": upstream})
+    return _digest_in_use(rule, rule_spec_as_written(rule), promotes_from)
 
 
 def baseline_digest(baseline: Environment, identities: Identities) -> str:
     """The digest that approvals of a baseline refer to. They also cover ``identities`` and the chart's servers."""
-    return _digest_in_use(baseline, _approved_content(baseline, identities), lambda spec: spec)
+    return _digest_in_use(baseline, _approved_content(baseline, identities))
 
 
 def last_approved_digest(baseline: Environment) -> str:
     """The digest of the baseline in force with the values of the chart that were approved, instead of today's."""
     approved = as_approved(baseline)
     content = {**rule_spec_as_written(approved), **approved_chart_values(baseline)}
-    return _digest_in_use(approved, content, lambda spec: spec)
+    return _digest_in_use(approved, content)
 
 
-def _digest_in_use(rule: RuleObject, spec: dict[str, Any], content: Callable[[dict[str, Any]], object]) -> str:
-    """Return the digest of ``content(spec)``, or the one with old field names if people have decided on that."""
-    current = canonical_digest(content(spec))
+def _digest_in_use(rule: RuleObject, spec: dict[str, Any], promotes_from: Sequence[str] | None = None) -> str:
+    """Return the digest of the spec and the path, or the one with old field names if people have decided on that."""
+
+    def digest_of(fields: dict[str, Any]) -> str:
+        return canonical_digest(fields if promotes_from is None else {"spec": fields, "promotesFrom": [*promotes_from]})
+
+    current = digest_of(spec)
     decided = [entry.plan_digest for entry in rule.status.approvals if entry.generation == rule.metadata.generation]
     if not decided or decided[0] == current:
         return current
-    former = canonical_digest(content(spellings.former(f"{rule.kind}.spec", spec)))
+    former = digest_of(spellings.former(f"{rule.kind}.spec", spec))
     return next((digest for digest in decided if digest in (current, former)), None) or current
 
 

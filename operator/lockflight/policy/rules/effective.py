@@ -7,7 +7,6 @@ releases.
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
@@ -31,8 +30,8 @@ from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, Dr
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.in_force import as_written
 from lockflight.api.routes import RouteRules
-from lockflight.policy.approvals.required import merge_governance, merge_role_counts
-from lockflight.policy.plans.model import merge_data_rules as data_allowed
+from lockflight.policy.approvals.required import Refuse, merge_governance, merge_needs, merge_role_counts
+from lockflight.policy.plans.model import merge_data_rules
 from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.promotions.analysis.rules import check_metric_rules, merge_checks, merge_watch
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -41,6 +40,7 @@ from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_
 from lockflight.policy.rules.environment_order import bypassed_environments
 from lockflight.policy.rules.tightening import (
     DEFAULT_SEVERITIES,
+    at_most,
     check_branches,
     check_review_rules,
     merge_canary_rules,
@@ -53,12 +53,11 @@ from lockflight.policy.rules.tightening import (
 from lockflight.policy.rules.upstream_environments import declared_upstream, lower_at_approval, upstream_environments
 from lockflight.policy.supply_chain.artifacts.rules import merge_artifact_rules
 from lockflight.policy.supply_chain.scans.judgment import merge_scan_rules
-from lockflight.policy.targets.access import ladder
-from lockflight.policy.targets.access.ladder import merge_programs
+from lockflight.policy.targets.access.ladder import enforce_highest_level, merge_access, merge_programs
 
-NO_STANDARD_CHANGES: Final = (
-    "spec.changeControl.standard is given: must be absent, because the baseline accepts no standard changes"
-)
+_PROBLEM: Final = "spec.{} is {}: must be {}"
+_NO_STANDARD: Final = ("changeControl.standard", "given", "absent, because the baseline accepts no standard changes")
+NO_STANDARD_CHANGES: Final = _PROBLEM.format(*_NO_STANDARD)
 _BASICS = {"require": Require.ALL, "soak": "0s", "on_failure": OnFailure.ROLLBACK, "timeout": "10m"}
 _MASKED = DataRules(allowed=(DataClass.SYNTHETIC, DataClass.ANONYMIZED))
 _BUILD = ("static-analysis", "unit-tests")
@@ -102,12 +101,9 @@ DEFAULT_ATTEMPTS: Final = 2
 """How many promotions one approved change permits."""
 
 
-@dataclass(slots=True)
-class _Problems:
-    problems: list[str] = field(default_factory=list)
-
+class _Problems(list[str]):
     def refuse(self, name: str, value: object, allowed: str) -> None:
-        self.problems.append(f"spec.{name} is {value}: must be {allowed}")
+        self.append(_PROBLEM.format(name, value, allowed))
 
 
 def merge_baseline(
@@ -123,27 +119,27 @@ def merge_baseline(
     if baseline:
         base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
     routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
-    merged = _merge_spec(spec, base, problems).with_fields(routes=routes).in_cluster(None)
+    merged = _merge_spec(spec, base, problems.refuse).with_fields(routes=routes).in_cluster(None)
     # The tier's default is All, too. But Any is only refused if the baseline itself sets require or promotesFrom.
     limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
     if limits_upstream and spec.require is Require.ANY and base.require is Require.ALL:
         problems.refuse("require", spec.require, "All, as the baseline says")
     upstream = upstream_environments(environment, stack)
-    _check_tier_minimum(merged, problems)
+    _check_tier_minimum(merged, problems.refuse)
     check_metric_rules(merged, problems.refuse)
     check_review_rules(merged.entry, problems.refuse)
     path, new_tiers = _Problems(), _Problems()
-    _check_upstream(environment, upstream, stack, path, new_tiers)
-    path_problems = (*path.problems, *new_tiers.problems)
+    _check_upstream(environment, upstream, stack, path.refuse, new_tiers.refuse)
+    path_problems = (*path, *new_tiers)
     return EffectiveEnvironment(
         environment.metadata.name,
         merged,
         upstream,
-        (*problems.problems, *path_problems),
+        (*problems, *path_problems),
         names_calendar(baseline),
         baseline,
         path_problems=path_problems,
-        new_tier_problems=tuple(new_tiers.problems),
+        new_tier_problems=tuple(new_tiers),
         environment=environment,
     )
 
@@ -196,40 +192,40 @@ def _over_defaults(tier: Tier, baseline_json: str) -> EnvironmentSpec:
     return EnvironmentSpec.model_validate(merge_values(TIER_DEFAULTS[tier].dump(), json.loads(baseline_json)))
 
 
-def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> EnvironmentSpec:
-    _refuse_laxer_spec(spec, base, problems)
+def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, refuse: Refuse) -> EnvironmentSpec:
+    if spec.soak and base.soak and parse_duration(spec.soak) < parse_duration(base.soak):
+        refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
+    if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
+        refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
     return base.with_fields(
         promotes_from=spec.promotes_from,
         require=spec.require or base.require,
         soak=merge_soak(spec, base),
-        soak_metrics=merge_checks("soakMetrics", spec.soak_metrics, base.soak_metrics, problems.refuse),
-        watch=merge_watch(spec.watch, base.watch, problems.refuse),
+        soak_metrics=merge_checks("soakMetrics", spec.soak_metrics, base.soak_metrics, refuse),
+        watch=merge_watch(spec.watch, base.watch, refuse),
         target=spec.target or base.target,
         url=spec.url or base.url,
-        entry=_merge_entry(spec.entry, base.entry, problems),
+        entry=_merge_entry(spec.entry, base.entry, refuse),
         calendar_ref=merge_calendar(spec, base),
-        change_control=_merge_change_control(spec.change_control, base.change_control, problems),
-        exit=_merge_exit(spec.exit, base.exit, problems),
+        change_control=_merge_change_control(spec.change_control, base.change_control, refuse),
+        exit=_merge_exit(spec.exit, base.exit, refuse),
         values=merge_values(base.values or {}, spec.values or {}) or None,
         applications=_merge_applications(spec.applications or {}, base.applications or {}) or None,
         hold=spec.hold,
         retired=spec.retired,
         values_from=spec.values_from,
         clusters=spec.clusters,
-        access=ladder.enforce_highest_level(
-            ladder.merge_access(spec.access or (), base.access or ()), spec.tier, problems.refuse
-        )
-        or None,
-        programs=merge_programs(spec.programs, base.programs, problems.refuse),
-        data=data_allowed(spec.data, base.data, problems.refuse),
-        drift=merge_drift_rules(spec.drift, base.drift, problems.refuse),
+        access=enforce_highest_level(merge_access(spec.access or (), base.access or ()), spec.tier, refuse) or None,
+        programs=merge_programs(spec.programs, base.programs, refuse),
+        data=merge_data_rules(spec.data, base.data, refuse),
+        drift=merge_drift_rules(spec.drift, base.drift, refuse),
         on_failure=spec.on_failure or base.on_failure,
-        governance=merge_governance(spec.governance, base.governance, problems.refuse),
+        governance=merge_governance(spec.governance, base.governance, refuse),
         auto_promote=base.auto_promote if spec.auto_promote is None else spec.auto_promote,
         auto_retries=base.auto_retries if spec.auto_retries is None else spec.auto_retries,
         timeout=spec.timeout or base.timeout,
-        canary=merge_canary_rules(spec.canary, base.canary, problems.refuse),
-        helm=merge_helm_rules(spec.helm, base.helm, problems.refuse),
+        canary=merge_canary_rules(spec.canary, base.canary, refuse),
+        helm=merge_helm_rules(spec.helm, base.helm, refuse),
         deployer=spec.deployer or base.deployer,
     )
 
@@ -247,13 +243,6 @@ def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules
     )
 
 
-def _refuse_laxer_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> None:
-    if spec.soak and base.soak and parse_duration(spec.soak) < parse_duration(base.soak):
-        problems.refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
-    if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
-        problems.refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
-
-
 def _merge_applications(
     own: Mapping[str, ApplicationValues], base: Mapping[str, ApplicationValues]
 ) -> dict[str, ApplicationValues]:
@@ -267,222 +256,200 @@ def _merge_applications(
     return merged
 
 
-def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> Entry | None:
+def _merge_entry(own: Entry | None, base: Entry | None, refuse: Refuse) -> Entry | None:
     listed = (base and base.bought) or ()
     if own is not None and (others := [each.application for each in own.bought or () if each not in listed]):
-        problems.refuse("entry.bought", ", ".join(others), "absent: only a baseline says what is bought")
+        refuse("entry.bought", ", ".join(others), "absent: only a baseline says what is bought")
         own = own.with_fields(bought=None)
     if own is None or base is None:
         return own or base
-    _refuse_laxer_entry(own, base, problems)
+    _refuse_laxer_entry(own, base, refuse)
     return Entry(
         signed=_merge_lists(base.signed or (), own.signed or ()) or None,
-        trust=merge_trust(own.trust, base.trust, problems.refuse),
+        trust=merge_trust(own.trust, base.trust, refuse),
         waivable=own.waivable if own.waivable is not None else base.waivable,
         branches=own.branches if own.branches is not None else base.branches,
         fix_branches=own.fix_branches if own.fix_branches is not None else base.fix_branches,
         tagged_only=bool(base.tagged_only or own.tagged_only),
         evidence=_merge_lists(base.evidence or (), own.evidence or ()),
-        images=_merge_images(own.images, base.images, problems),
-        artifacts=merge_artifact_rules(own.artifacts, base.artifacts, problems.refuse),
-        scan=merge_scan_rules(own.scan, base.scan, problems.refuse),
+        images=_merge_images(own.images, base.images, refuse),
+        artifacts=merge_artifact_rules(own.artifacts, base.artifacts, refuse),
+        scan=merge_scan_rules(own.scan, base.scan, refuse),
         require_window=base.require_window or own.require_window,
-        repositories=merge_repositories(own, base, problems.refuse),
-        reviews=merge_reviews(own.reviews, base.reviews, problems.refuse),
+        repositories=merge_repositories(own, base, refuse),
+        reviews=merge_reviews(own.reviews, base.reviews, refuse),
         bought=base.bought,
     )
 
 
-def _refuse_laxer_entry(own: Entry, base: Entry, problems: _Problems) -> None:
-    check_branches(own, base, problems.refuse)
+def _refuse_laxer_entry(own: Entry, base: Entry, refuse: Refuse) -> None:
+    check_branches(own, base, refuse)
     if base.tagged_only and own.tagged_only is False:
-        problems.refuse("entry.taggedOnly", "false", "true")
+        refuse("entry.taggedOnly", "false", "true")
     if base.require_window and own.require_window is False:
-        problems.refuse("entry.requireWindow", "false", "true")
+        refuse("entry.requireWindow", "false", "true")
     required, waivable = base.evidence or (), base.waivable or ()
     for kind in own.waivable or ():
         is_required = kind in required or (kind == PULL_REQUEST and base.reviews is not None)
         if is_required and kind not in waivable:
-            problems.refuse("entry.waivable", kind, ", ".join(waivable) or "nothing, as the baseline says")
+            refuse("entry.waivable", kind, ", ".join(waivable) or "nothing, as the baseline says")
 
 
-def _merge_images(own: Images | None, base: Images | None, problems: _Problems) -> Images | None:
+def _merge_images(own: Images | None, base: Images | None, refuse: Refuse) -> Images | None:
     if own is None or base is None:
         return own or base
     order = list(ImagePolicy)
     if own.require and base.require and order.index(own.require) > order.index(base.require):
-        problems.refuse("entry.images.require", own.require, f"{base.require} or stricter")
+        refuse("entry.images.require", own.require, f"{base.require} or stricter")
     strictest = min((r for r in (own.require, base.require) if r), key=order.index, default=None)
     registries = _merge_lists(base.registries or (), own.registries or ()) or None
     return Images(require=strictest, local=_merge_lists(base.local, own.local), registries=registries)
 
 
 def _merge_change_control(
-    own: ChangeControl | None, base: ChangeControl | None, problems: _Problems
+    own: ChangeControl | None, base: ChangeControl | None, refuse: Refuse
 ) -> ChangeControl | None:
     if own is None or base is None:
         return own or base
-    if own.attempts and base.attempts and own.attempts > base.attempts:
-        problems.refuse("changeControl.attempts", own.attempts, f"at most {base.attempts}")
-    standard = _merge_standard(own.standard, base.standard, problems)
-    emergency = merge_emergency_control(
-        own.emergency,
-        base.emergency,
-        problems.refuse,
-        lambda name, first, second: _merge_role_counts(name, first, second, problems),
-    )
+    attempts = at_most("changeControl.attempts", own.attempts, base.attempts, refuse)
+    standard = _merge_standard(own.standard, base.standard, refuse)
+    emergency = merge_emergency_control(own.emergency, base.emergency, refuse)
     if own.independence is Independence.PERSON and base.independence is Independence.FUNCTION:
-        problems.refuse("changeControl.independence", own.independence, "Function, as the baseline says")
+        refuse("changeControl.independence", own.independence, "Function, as the baseline says")
     if base.relays and not set(own.relays) <= set(base.relays):
-        problems.refuse("changeControl.relays", list(own.relays), f"a subset of {list(base.relays)}")
+        refuse("changeControl.relays", list(own.relays), f"a subset of {list(base.relays)}")
     system = base.change_system_ref or own.change_system_ref
     if system is not None and own.change_system_ref not in (None, system):
-        problems.refuse("changeControl.changeSystemRef", "another system", f"{system.name}, as the baseline says")
+        refuse("changeControl.changeSystemRef", "another system", f"{system.name}, as the baseline says")
     independences = [each for each in (own.independence, base.independence) if each]
     return ChangeControl(
-        normal=_merge_normal(own.normal, base.normal, problems),
+        normal=_merge_normal(own.normal, base.normal, refuse),
         standard=standard,
         emergency=emergency,
         draft=base.draft if own.draft is None else own.draft,
-        attempts=min(filter(None, (own.attempts, base.attempts)), default=None),
+        attempts=attempts,
         relays=own.relays or base.relays,
         change_system_ref=system,
         independence=min(independences, key=list(Independence).index, default=None),
     )
 
 
-def _merge_normal(own: NormalChange | None, base: NormalChange | None, problems: _Problems) -> NormalChange | None:
+def _merge_normal(own: NormalChange | None, base: NormalChange | None, refuse: Refuse) -> NormalChange | None:
     if own is None or base is None:
         return own or base
-    if own.valid_for and base.valid_for and parse_duration(own.valid_for) > parse_duration(base.valid_for):
-        problems.refuse("changeControl.normal.validFor", own.valid_for, f"at most {base.valid_for}")
+    valid_for = at_most("changeControl.normal.validFor", own.valid_for, base.valid_for, refuse)
     if own.valid_for_train and not base.valid_for_train:
-        problems.refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
+        refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
     # An environment that sets validFor opts out of the baseline's validForTrain, unless it sets that, too.
     allows_train = own.valid_for is None if own.valid_for_train is None else own.valid_for_train
-    periods = [each for each in (own.valid_for, base.valid_for) if each]
     return NormalChange(
-        approvals=_merge_role_counts("changeControl.normal.approvals", own.approvals, base.approvals, problems),
-        high_risk=_merge_role_counts("changeControl.normal.highRisk", own.high_risk, base.high_risk, problems),
-        valid_for=min(periods, key=parse_duration, default=None),
+        approvals=merge_needs("changeControl.normal.approvals", own.approvals, base.approvals, refuse),
+        high_risk=merge_needs("changeControl.normal.highRisk", own.high_risk, base.high_risk, refuse),
+        valid_for=valid_for,
         valid_for_train=(base.valid_for_train and allows_train) or None,
     )
 
 
 def _merge_standard(
-    own: StandardControl | None, base: StandardControl | None, problems: _Problems
+    own: StandardControl | None, base: StandardControl | None, refuse: Refuse
 ) -> StandardControl | None:
     if own is None:
         return base
     if base is None:
-        problems.problems.append(NO_STANDARD_CHANGES)
+        refuse(*_NO_STANDARD)
         return None
-    limit = base.suspend_after_failures
-    if own.suspend_after_failures and limit and own.suspend_after_failures > limit:
-        problems.refuse("changeControl.standard.suspendAfterFailures", own.suspend_after_failures, f"at most {limit}")
+    failures = at_most(
+        "changeControl.standard.suspendAfterFailures", own.suspend_after_failures, base.suspend_after_failures, refuse
+    )
     return StandardControl(
-        catalog=_merge_role_counts("changeControl.standard.catalog", own.catalog, base.catalog, problems),
-        suspend_after_failures=min((n for n in (own.suspend_after_failures, limit) if n), default=None),
+        catalog=merge_needs("changeControl.standard.catalog", own.catalog, base.catalog, refuse),
+        suspend_after_failures=failures,
     )
 
 
-def _merge_exit(own: Exit | None, base: Exit | None, problems: _Problems) -> Exit | None:
+def _merge_exit(own: Exit | None, base: Exit | None, refuse: Refuse) -> Exit | None:
     if own is None or base is None:
         return own or base
     checks = {check.name: check for check in (*base.verification, *own.verification)}
     for check in base.verification:
         if checks[check.name] != check:
-            problems.refuse(
+            refuse(
                 f"exit.verification[{check.name}]",
                 "a different check",
                 "identical to the baseline's check of that name",
             )
     return Exit(
         verification=tuple(checks.values()),
-        sign_offs=_merge_role_counts("exit.signOffs", own.sign_offs, base.sign_offs, problems),
+        sign_offs=merge_needs("exit.signOffs", own.sign_offs, base.sign_offs, refuse),
     )
 
 
-def _merge_role_counts(
-    name: str, own: tuple[RoleCount, ...], base: tuple[RoleCount, ...], problems: _Problems
-) -> tuple[RoleCount, ...]:
-    """The roles of both, each with the larger count. A smaller count in ``own`` is a problem."""
-    counts = {need.role: need.count for need in base}
-    for need in own:
-        if need.count < counts.get(need.role, 0):
-            problems.refuse(f"{name}[{need.role}].count", need.count, f"at least {counts[need.role]}")
-        counts[need.role] = max(need.count, counts.get(need.role, 0))
-    return tuple(RoleCount(role=role, count=count) for role, count in counts.items())
-
-
-def _check_tier_minimum(spec: EnvironmentSpec, problems: _Problems) -> None:
+def _check_tier_minimum(spec: EnvironmentSpec, refuse: Refuse) -> None:
     """Report what every environment of the tier must have, whatever its baseline says."""
-    _check_minimum_of_exit(spec, problems)
+    _check_minimum_of_exit(spec, refuse)
     if spec.tier is not Tier.PRODUCTION and spec.data and DataClass.PRODUCTION in spec.data.allowed:
-        problems.refuse("data.allowed", ", ".join(spec.data.allowed), "Synthetic and Anonymized below tier Production")
-    _check_minimum_of_entry(spec.entry, spec.tier, problems)
-    _check_minimum_of_change_control(spec.change_control, spec.tier, problems)
+        refuse("data.allowed", ", ".join(spec.data.allowed), "Synthetic and Anonymized below tier Production")
+    _check_minimum_of_entry(spec.entry, spec.tier, refuse)
+    _check_minimum_of_change_control(spec.change_control, spec.tier, refuse)
 
 
-def _check_minimum_of_exit(spec: EnvironmentSpec, problems: _Problems) -> None:
+def _check_minimum_of_exit(spec: EnvironmentSpec, refuse: Refuse) -> None:
     signers = {need.role for need in (spec.exit.sign_offs if spec.exit else ())}
     for role in FLOOR_SIGN_OFFS.get(spec.tier, ()):
         if role not in signers:
-            problems.refuse("exit.signOffs", sorted(signers) or "empty", f"a list with role {role} in tier {spec.tier}")
+            refuse("exit.signOffs", sorted(signers) or "empty", f"a list with role {role} in tier {spec.tier}")
     checks = spec.exit.verification if spec.exit else ()
     if spec.tier is Tier.SYSTEM_TEST and all(check.ignores_failure for check in checks):
         text = "a list of at least one check in tier SystemTest"
-        problems.refuse("exit.verification", "empty", f"{text} whose failure is not ignored" if checks else text)
+        refuse("exit.verification", "empty", f"{text} whose failure is not ignored" if checks else text)
     for check in checks:
         if check.ignores_failure and spec.tier.rank >= Tier.UAT.rank:
-            problems.refuse(f"exit.verification[{check.name}].ignoreFailure", "true", f"absent in tier {spec.tier}")
+            refuse(f"exit.verification[{check.name}].ignoreFailure", "true", f"absent in tier {spec.tier}")
 
 
-def _check_minimum_of_entry(entry: Entry | None, tier: Tier, problems: _Problems) -> None:
+def _check_minimum_of_entry(entry: Entry | None, tier: Tier, refuse: Refuse) -> None:
     if entry and entry.signed and entry.trust is None:
-        problems.refuse("entry.trust", "absent", "set, because entry.signed requires signatures")
+        refuse("entry.trust", "absent", "set, because entry.signed requires signatures")
     images = entry.images.require if entry and entry.images else None
     if tier.rank >= Tier.UAT.rank and images is not ImagePolicy.DIGEST:
-        problems.refuse("entry.images.require", images or "absent", f"Digest in tier {tier}")
+        refuse("entry.images.require", images or "absent", f"Digest in tier {tier}")
 
 
-def _check_minimum_of_change_control(control: ChangeControl | None, tier: Tier, problems: _Problems) -> None:
+def _check_minimum_of_change_control(control: ChangeControl | None, tier: Tier, refuse: Refuse) -> None:
     if control is None:
         if tier is Tier.PRODUCTION:
-            problems.refuse("changeControl", "absent", "set, with approvals for normal changes, in tier Production")
+            refuse("changeControl", "absent", "set, with approvals for normal changes, in tier Production")
         return
     if control.normal is None:
-        problems.refuse("changeControl.normal", "absent", "set to the approvals that a normal change needs")
+        refuse("changeControl.normal", "absent", "set to the approvals that a normal change needs")
     if tier is Tier.PRODUCTION and control.emergency:
         severities = control.emergency.severities or DEFAULT_SEVERITIES
         if set(severities) - set(DEFAULT_SEVERITIES):
-            problems.refuse("changeControl.emergency.severities", ", ".join(severities), "Sev1 in tier Production")
+            refuse("changeControl.emergency.severities", ", ".join(severities), "Sev1 in tier Production")
 
 
 def _check_upstream(
     environment: Environment,
     upstream: tuple[str, ...],
     stack: Sequence[Environment],
-    problems: _Problems,
-    new_tiers: _Problems,
+    refuse: Refuse,
+    refuse_new_tier: Refuse,
 ) -> None:
-    """Report faults in the upstream path. A skipped tier that is newer than the approval goes to ``new_tiers``."""
+    """Report faults in the upstream path. A skipped tier that is newer than the approval has its own ``refuse``."""
     by_name = {e.metadata.name: e for e in stack}
     for name in upstream:
         upstream_environment = by_name.get(name)
         if upstream_environment is None:
-            problems.refuse(
-                "promotesFrom", name, f"an environment of this stack: {', '.join(sorted(by_name)) or 'none yet'}"
-            )
+            refuse("promotesFrom", name, f"an environment of this stack: {', '.join(sorted(by_name)) or 'none yet'}")
         elif upstream_environment.spec.tier.rank > environment.spec.tier.rank:
-            problems.refuse(
+            refuse(
                 "promotesFrom",
                 f"{name} of tier {upstream_environment.spec.tier}",
                 f"tier {environment.spec.tier} or lower",
             )
     cycle = _find_cycle(environment.metadata.name, by_name, stack)
     if cycle:
-        problems.refuse("promotesFrom", f"a cycle, {' → '.join(cycle)}", "free of cycles")
+        refuse("promotesFrom", f"a cycle, {' → '.join(cycle)}", "free of cycles")
         return
     bypassed = _bypassed(environment, stack)
     if bypassed:
@@ -490,7 +457,7 @@ def _check_upstream(
         tiers = " and ".join(dict.fromkeys(e.spec.tier for e in bypassed))
         is_approved = environment.status.in_force is not None and environment.status.in_force.approvals
         are_new = is_approved and lower_at_approval(environment, stack).isdisjoint(e.metadata.name for e in bypassed)
-        (new_tiers if are_new else problems).refuse(
+        (refuse_new_tier if are_new else refuse)(
             "promotesFrom",
             ", ".join(upstream) or "[]",
             f"a path through tier {tiers}, which this stack has: name {names}, or retire it (spec.retired)",

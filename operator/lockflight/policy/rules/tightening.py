@@ -4,7 +4,7 @@ The sections are drift, Helm, canaries, emergencies, holds, branches, and review
 through ``refuse(field, value, allowed)``.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
@@ -17,7 +17,7 @@ from lockflight.api.environment_rules import DriftMode, DriftRules, EmergencyCon
 from lockflight.api.profiles import PodAdditions
 from lockflight.api.release import Release
 from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES, Reviews
-from lockflight.policy.approvals.required import merge_role_counts
+from lockflight.policy.approvals.required import Refuse, merge_needs, merge_role_counts
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.supply_chain.git import is_among_repositories, is_covered, listed_branches
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
@@ -26,30 +26,43 @@ DEFAULT_DRIFT_INTERVAL: Final = "5m"
 """How often to check for drift if the environment does not set it."""
 
 
-def merge_drift_rules(
-    own: DriftRules | None, base: DriftRules | None, refuse: Callable[[str, object, str], None]
-) -> DriftRules | None:
+def at_most[T: (int, str)](field: str, own: T | None, limit: T | None, refuse: Refuse) -> T | None:
+    """The smaller number, or the shorter duration, of those that are set. Calls ``refuse`` if that is not ``own``."""
+    given = [each for each in (own, limit) if each]
+    least = min(given, key=lambda each: parse_duration(each) if isinstance(each, str) else each, default=None)
+    if own and own != least:
+        refuse(field, own, f"at most {limit}")
+    return least
+
+
+def _among(
+    field: str, own: tuple[str, ...] | None, base: tuple[str, ...] | None, refuse: Refuse
+) -> tuple[str, ...] | None:
+    """An environment's list of exceptions, or else its baseline's. Calls ``refuse`` if it adds to that."""
+    if own and base is not None and not set(own) <= set(base):
+        refuse(field, list(own), f"a subset of {list(base)}" if base else "none, as the baseline says")
+    return base if own is None else own
+
+
+def merge_drift_rules(own: DriftRules | None, base: DriftRules | None, refuse: Refuse) -> DriftRules | None:
     """Merge an environment's drift rules with its baseline's. Calls ``refuse`` for anything less strict."""
     if own is None or base is None:
         return own or base
     order = list(DriftMode)
     if own.mode and base.mode and order.index(own.mode) < order.index(base.mode):
         refuse("drift.mode", own.mode, f"{base.mode} or stricter")
-    if own.interval and base.interval and parse_duration(own.interval) > parse_duration(base.interval):
-        refuse("drift.interval", own.interval, f"at most {base.interval}")
-    if own.ignore and base.ignore is not None and not set(own.ignore) <= set(base.ignore):
-        allowed = f"a subset of {list(base.ignore)}" if base.ignore else "none, as the baseline says"
-        refuse("drift.ignore", list(own.ignore), allowed)
+    interval = at_most("drift.interval", own.interval, base.interval, refuse)
+    ignore = _among("drift.ignore", own.ignore, base.ignore, refuse)
     _refuse_more_additions(own, base, refuse)
     return DriftRules(
         mode=max(filter(None, (own.mode, base.mode)), key=order.index, default=None),
-        interval=min(filter(None, (own.interval, base.interval)), key=parse_duration, default=None),
-        ignore=base.ignore if own.ignore is None else own.ignore,
+        interval=interval,
+        ignore=ignore,
         additions=base.additions if own.additions is None else own.additions,
     )
 
 
-def _refuse_more_additions(own: DriftRules, base: DriftRules, refuse: Callable[[str, object, str], None]) -> None:
+def _refuse_more_additions(own: DriftRules, base: DriftRules, refuse: Refuse) -> None:
     # An addition to pods that is accepted is drift that is ignored, so a baseline with ``ignore`` limits additions,
     # too.
     is_limited = base.additions is not None or base.ignore is not None
@@ -96,26 +109,19 @@ def drift_rules_in_plan(spec: EnvironmentSpec) -> Mapping[str, Any]:
     return {"drift": {"mode": mode.value, "ignore": ignore}} if (mode, ignore) != (usual, []) else {}
 
 
-def merge_helm_rules(
-    own: HelmRules | None, base: HelmRules | None, refuse: Callable[[str, object, str], None]
-) -> HelmRules | None:
+def merge_helm_rules(own: HelmRules | None, base: HelmRules | None, refuse: Refuse) -> HelmRules | None:
     """Merge an environment's rules for applying with its baseline's. Calls ``refuse`` for anything less strict."""
     if own is None or base is None:
         return own or base
     if (own.unknown_fields, base.unknown_fields) == ("Ignore", "Refuse"):
         refuse("helm.unknownFields", own.unknown_fields, "Refuse")
-    if own.no_wait_for and base.no_wait_for is not None and not set(own.no_wait_for) <= set(base.no_wait_for):
-        allowed = f"a subset of {list(base.no_wait_for)}" if base.no_wait_for else "none, as the baseline says"
-        refuse("helm.noWaitFor", list(own.no_wait_for), allowed)
     return HelmRules(
         unknown_fields=own.unknown_fields or base.unknown_fields,
-        no_wait_for=base.no_wait_for if own.no_wait_for is None else own.no_wait_for,
+        no_wait_for=_among("helm.noWaitFor", own.no_wait_for, base.no_wait_for, refuse),
     )
 
 
-def merge_canary_rules(
-    own: CanaryRules | None, base: CanaryRules | None, refuse: Callable[[str, object, str], None]
-) -> CanaryRules | None:
+def merge_canary_rules(own: CanaryRules | None, base: CanaryRules | None, refuse: Refuse) -> CanaryRules | None:
     """Merge an environment's rules for canaries with its baseline's. Calls ``refuse`` for anything less strict."""
     if own is None or base is None:
         return own or base
@@ -134,8 +140,6 @@ DEFAULT_SEVERITIES: Final = (IncidentSeverity.SEV1,)
 DEFAULT_RATIFY_WITHIN: Final = "72h"
 DEFAULT_REVIEW_WITHIN: Final = "120h"
 
-Refuse = Callable[[str, object, str], None]
-MergeRoleCounts = Callable[[str, tuple[RoleCount, ...], tuple[RoleCount, ...]], tuple[RoleCount, ...]]
 _EMERGENCY_FIELD: Final = "changeControl.emergency"
 
 
@@ -170,7 +174,7 @@ def emergency_terms(control: ChangeControl | None) -> EmergencyTerms | None:
 
 
 def merge_emergency_control(
-    own: EmergencyControl | None, base: EmergencyControl | None, refuse: Refuse, counts: MergeRoleCounts
+    own: EmergencyControl | None, base: EmergencyControl | None, refuse: Refuse
 ) -> EmergencyControl | None:
     """Merge an environment's emergency rules with its baseline's. Calls ``refuse`` for anything less strict."""
     if own is None:
@@ -182,11 +186,11 @@ def merge_emergency_control(
     bypass = _merge_bypass(own.bypass, base.bypass or (), refuse)
     down_to = _merge_lowest_tier(own.order_down_to, base.order_down_to, refuse)
     return EmergencyControl(
-        approvals=counts(f"{_EMERGENCY_FIELD}.approvals", own.approvals, base.approvals),
+        approvals=merge_needs(f"{_EMERGENCY_FIELD}.approvals", own.approvals, base.approvals, refuse),
         severities=severities,
         bypass=bypass,
         order_down_to=down_to if Bypass.ORDER in bypass else None,
-        ratify=_merge_ratification(own.ratify, base.ratify, refuse, counts),
+        ratify=_merge_ratification(own.ratify, base.ratify, refuse),
         review_within=_merge_period(
             f"{_EMERGENCY_FIELD}.reviewWithin", own.review_within, base.review_within, DEFAULT_REVIEW_WITHIN, refuse
         ),
@@ -218,24 +222,17 @@ def _merge_lowest_tier(own: Tier | None, base: Tier | None, refuse: Refuse) -> T
     return own
 
 
-def _merge_ratification(
-    own: Ratify | None, base: Ratify | None, refuse: Refuse, counts: MergeRoleCounts
-) -> Ratify | None:
+def _merge_ratification(own: Ratify | None, base: Ratify | None, refuse: Refuse) -> Ratify | None:
     own, base = own or Ratify(), base or Ratify()
     field = f"{_EMERGENCY_FIELD}.ratify"
-    approvals = counts(f"{field}.approvals", own.approvals or (), base.approvals or ())
+    approvals = merge_needs(f"{field}.approvals", own.approvals or (), base.approvals or (), refuse)
     within = _merge_period(f"{field}.within", own.within, base.within, DEFAULT_RATIFY_WITHIN, refuse)
     return Ratify(approvals=approvals or None, within=within)
 
 
 def _merge_period(field: str, own: str | None, base: str | None, default: str, refuse: Refuse) -> str | None:
     """The shorter duration. If the baseline omits it, the default is the limit."""
-    if own is None:
-        return base
-    limit = base or default
-    if parse_duration(own) > parse_duration(limit):
-        refuse(field, own, f"at most {limit}")
-    return min((own, limit), key=parse_duration)
+    return base if own is None else at_most(field, own, base or default, refuse)
 
 
 def merge_emergency_terms(all_terms: Iterable[EmergencyTerms]) -> EmergencyTerms | None:

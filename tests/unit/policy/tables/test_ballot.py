@@ -274,7 +274,7 @@ def test_a_confirmation_ends_when_it_expires_but_not_when_its_author_is_counted_
 
 def test_only_the_roles_that_are_short_are_missing():
     count = replace(cast(says(ANN), says(BOB, role="qa")), needs=needs(cab=3, qa=1)).count(EVERYBODY, NOW)
-    assert (count.missing_counts(), count.missing_roles()) == (needs(cab=2), (("cab", "1 of 3"),))
+    assert (count.missing_counts(), count.lacking) == (needs(cab=2), needs(cab=3))
     assert count.missing == "2 more approvals from cab"
 
 
