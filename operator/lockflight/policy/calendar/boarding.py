@@ -5,10 +5,9 @@ people move it or change the calendar's cadence, and then takes the next. The ti
 ``with_current_times`` derives them. The status repeats them for those who read it.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import date, datetime
-from itertools import islice, takewhile
+from itertools import takewhile
 from typing import Final
 
 from lockflight.api.release import Boarded, Release
@@ -57,7 +56,7 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
     else:
         assigned = kept_train(calendar, assigned, now)
     if now >= assigned.production_until:
-        next_train = next(t for t in calendar_trains.since(_day(calendar_trains, now)) if now < t.until)
+        next_train = next(t for t in calendar_trains.since(calendar_trains.day_of(now)) if now < t.until)
         missed_at = max(assigned.production_until, _end_of_previous(calendar_trains, next_train, now))
         assigned = _row(calendar, next_train, (*assigned.missed, assigned.name)[-_MISSED:], missed_at)
     late_for = _late_for(calendar_trains, created, now)
@@ -79,7 +78,7 @@ def kept_train(calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarde
     if train is None or now >= train.until or train.production >= row.production:
         return row
     # After a change of the cadence (the length of sprints or trains), the name may mean a later train.
-    if calendar_trains.moved_to(train.name) is None and train.end > _day(calendar_trains, row.missed_at):
+    if calendar_trains.moved_to(train.name) is None and train.end > calendar_trains.day_of(row.missed_at):
         return row
     return _row(calendar, train, missed, _end_of_previous(calendar_trains, train, now) if missed else None)
 
@@ -106,7 +105,7 @@ def train_in(calendar: ReleaseCalendar, row: Boarded) -> Train | None:
     calendar_trains, days = trains(calendar), _sprint_days(row)
     if days is not None and (train := calendar_trains.with_sprints(row.name, *days)) is not None:
         return train
-    train = calendar_trains.identify(row.name, _day(calendar_trains, row.production))
+    train = calendar_trains.identify(row.name, calendar_trains.day_of(row.production))
     # A moved train is matched by name, because that is the only way to move one that a new cadence has left out.
     if train is None or row.moved or calendar_trains.moved_to(train.name):
         return train
@@ -124,7 +123,7 @@ def _sprint_days(row: Boarded) -> tuple[date, date] | None:
 
 def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
     """The first train whose cut-off lies after ``created``."""
-    return next(train for train in calendar_trains.since(_day(calendar_trains, created)) if created < train.cut_off)
+    return next(train for train in calendar_trains.since(calendar_trains.day_of(created)) if created < train.cut_off)
 
 
 def board_late(
@@ -151,31 +150,21 @@ def _requested_train(calendar_trains: Trains, requested: str | None, first_train
     """The requested train, or ``first_train`` if that is later, with the name that was ignored."""
     if requested is None:
         return first_train, None
-    for train in islice(_from(calendar_trains, first_train.index), _FAR):
+    for train in map(calendar_trains.train, range(first_train.index, first_train.index + _FAR)):
         if train.name == requested:
             return train, None
     earlier = takewhile(lambda t: t.index < first_train.index, calendar_trains.since(calendar_trains.first_day))
     if any(train.name == requested for train in earlier):
         return first_train, requested
-    names = ", ".join(t.name for t in islice(_from(calendar_trains, first_train.index), 6))
+    names = ", ".join(calendar_trains.train(first_train.index + n).name for n in range(6))
     msg = f"spec.train {requested} is not a train of this calendar: allowed are {names} and later ones"
     raise UnknownTrain(msg)
 
 
 def _late_for(calendar_trains: Trains, created: datetime, now: datetime) -> Train | None:
     """Return the train that has not left yet, but whose cut-off had passed when the release was ``created``."""
-    running = takewhile(lambda t: t.cut_off <= created, calendar_trains.since(_day(calendar_trains, now)))
+    running = takewhile(lambda t: t.cut_off <= created, calendar_trains.since(calendar_trains.day_of(now)))
     return next((train for train in running if now < train.until), None)
-
-
-def _from(calendar_trains: Trains, index: int) -> Iterator[Train]:
-    while True:
-        yield calendar_trains.train(index)
-        index += 1
-
-
-def _day(calendar_trains: Trains, when: datetime) -> date:
-    return when.astimezone(calendar_trains.zone).date()
 
 
 def _row(

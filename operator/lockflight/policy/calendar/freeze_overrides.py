@@ -31,6 +31,7 @@ from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.policy.releases.routes.hotfix import counts_as_hotfix
 from lockflight.policy.releases.routes.route import emergencies_ahead
+from lockflight.policy.rules.effective import accepted_change_types
 from lockflight.policy.rules.repairs import is_planned
 from lockflight.policy.rules.tightening import emergency_terms
 
@@ -112,7 +113,7 @@ def freeze_exempts(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool
         and s.change is not None
         and s.change.spec.type in freeze.spec.exempt.change_types
         and control is not None
-        and getattr(control, s.change.spec.type.value.lower(), None) is not None
+        and s.change.spec.type in accepted_change_types(control)
     )
 
 
@@ -160,7 +161,7 @@ def change_is_exempt(change: ChangeRequest, effective: EffectiveEnvironment, fre
         return False
     if exempt is not None and exempt.hotfixes and change.spec.hotfix is not None:
         return True
-    accepted = getattr(control, change.spec.type.value.lower(), None) is not None
+    accepted = change.spec.type in accepted_change_types(control)
     if exempt is not None and change.spec.type in exempt.change_types and accepted:
         return True
     return bool(freezes_to_override(change, (freeze,)) and override_approvals(change, freeze))

@@ -20,7 +20,6 @@ from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.calendar.windows import (
     FOREVER,
-    SingleOccurrence,
     Target,
     critical_freezes,
     freeze_occurrences,
@@ -166,12 +165,7 @@ def freeze_times(freeze: FreezeWindow, period: Span) -> Iterator[FreezeTime]:
     except InvalidTime:
         # Its own status says so.
         return
-    spans: Iterable[Span]
-    if isinstance(occurrences, SingleOccurrence):
-        spans = (occurrences.span,)
-    else:
-        spans = occurrences.between(period.start - occurrences.duration, period.end)
-    yield from (FreezeTime(freeze, span) for span in spans if span.start < period.end and period.start < span.end)
+    yield from (FreezeTime(freeze, span) for span in occurrences.overlapping(period))
 
 
 def uncovered_periods(period: Span, covered: Iterable[Span]) -> tuple[Span, ...]:
@@ -204,7 +198,7 @@ def frozen_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], no
     if not calendar_trains:
         return ()
     rows: list[FrozenTrain] = []
-    for train in calendar_trains.since(now.astimezone(calendar_trains.zone).date()):
+    for train in calendar_trains.since(calendar_trains.day_of(now)):
         if train.production > now + LOOK_AHEAD or len(rows) >= _MAX_TRAINS:
             break
         if train.until <= now:

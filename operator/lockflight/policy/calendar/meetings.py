@@ -48,11 +48,10 @@ def meetings(calendar: ReleaseCalendar, since: datetime, until: datetime) -> lis
 def next_meeting(calendar: ReleaseCalendar, now: datetime) -> Meeting | None:
     """The first meeting that begins after ``now``; None if there is none for years. Raises InvalidTime."""
     calendar_trains = trains(calendar)
-    coming = [_recurrence(calendar, rule).around(now).next for rule in _rules(calendar)]
     upcoming = [
         _meeting(calendar_trains, rule, span.start)
-        for rule, span in zip(_rules(calendar), coming, strict=True)
-        if span is not None and span.start < now + _FAR
+        for rule in _rules(calendar)
+        if (span := _recurrence(calendar, rule).around(now).next) is not None and span.start < now + _FAR
     ]
     return min(upcoming, key=lambda m: (m.at, m.name), default=None)
 
@@ -123,7 +122,7 @@ def _recurrence(calendar: ReleaseCalendar, rule: CabMeeting) -> Recurrence:
 
 
 def _meeting(calendar_trains: Trains, rule: CabMeeting, start: datetime) -> Meeting:
-    day = start.astimezone(calendar_trains.zone).date()
+    day = calendar_trains.day_of(start)
     submit_by = (
         apply_offset(rule.submit_by, day, calendar_trains.zone, calendar_trains.is_business_day)
         if rule.submit_by

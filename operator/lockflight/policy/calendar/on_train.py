@@ -167,7 +167,7 @@ def former_trains(calendar: ReleaseCalendar, releases: Iterable[Release]) -> lis
 
 
 def _day_of(calendar: ReleaseCalendar, train: Boarded | TrainStatus | Train) -> date:
-    return train.production.astimezone(trains(calendar).zone).date()
+    return trains(calendar).day_of(train.production)
 
 
 def _name_and_day(calendar: ReleaseCalendar, train: AnyTrain) -> tuple[str, date]:

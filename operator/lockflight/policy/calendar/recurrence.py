@@ -79,6 +79,10 @@ class Recurrence:
         for start in takewhile(lambda s: s < before, self._starts_from(after)):
             yield self._span(start)
 
+    def overlapping(self, period: Span) -> Iterator[Span]:
+        """The occurrences that lie in ``period``, at least in part, in order."""
+        return (span for span in self.between(period.start - self.duration, period.end) if span.end > period.start)
+
     def _span(self, start: datetime) -> Span:
         return Span(start, start + self.duration)
 
@@ -111,15 +115,11 @@ class Recurrence:
     def _wall_times(self, after: datetime) -> Iterator[datetime]:
         naive = after.astimezone(UTC).replace(tzinfo=None)
         since = naive - _SHIFT if naive > self._start else self._start
-        for reading in wall_times(self._rule, self._start, since):
-            if self._rule.until is not None and self._is_past_end(reading):
-                return
-            yield reading
-
-    def _is_past_end(self, reading: datetime) -> bool:
-        """Whether no later start can be before UNTIL."""
-        until = self._rule.until
-        return until is not None and reading > until.replace(tzinfo=None) + _SHIFT
+        readings, until = wall_times(self._rule, self._start, since), self._rule.until
+        if until is None:
+            return readings
+        # From then on, no later start can be before UNTIL.
+        return takewhile(lambda reading: reading <= until.replace(tzinfo=None) + _SHIFT, readings)
 
     def _in_time(self, reading: datetime, start: datetime) -> bool:
         until = self._rule.until

@@ -6,8 +6,9 @@ to the year 9999 if nothing matches. The tests check that both give the same tim
 """
 
 import calendar
+import itertools
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from enum import StrEnum
@@ -213,7 +214,7 @@ class _Parser:
                 raise self._wrong(f"has {part}={item}", allowed)
             return n
 
-        return _each(self._items(part), number)
+        return frozenset(map(number, self._items(part)))
 
     def _items(self, part: str) -> list[str]:
         return self._parts[part].split(",") if part in self._parts else []
@@ -225,10 +226,6 @@ class _Parser:
 
     def _wrong(self, value: str, allowed: str) -> InvalidTime:
         return InvalidTime(f"{self._field} {value}: allowed is {allowed}")
-
-
-def _each(items: Iterable[str], number: Callable[[str], int]) -> frozenset[int]:
-    return frozenset(number(item) for item in items)
 
 
 HORIZON_YEARS: Final = 100
@@ -256,36 +253,27 @@ def _periods(rule: Rule, anchor: date, since: date) -> Iterator[tuple[date, date
     """Yield first and last day of every period of the rule, endlessly, from the one that contains ``since``."""
     match rule.frequency:
         case Frequency.YEARLY:
-            year = _last_aligned(anchor.year, since.year, rule.interval)
-            while True:
+            for year in _aligned(anchor.year, since.year, rule.interval):
                 yield date(year, 1, 1), date(year, 12, 31)
-                year += rule.interval
         case Frequency.MONTHLY:
-            month = _last_aligned(_month(anchor), _month(since), rule.interval)
-            while True:
+            for month in _aligned(_month(anchor), _month(since), rule.interval):
                 year, index = divmod(month, 12)
                 yield date(year, index + 1, 1), date(year, index + 1, calendar.monthrange(year, index + 1)[1])
-                month += rule.interval
         case Frequency.WEEKLY:
-            week = _week_of(anchor, rule.week_start).toordinal()
-            step = 7 * rule.interval
-            day = _last_aligned(week, _week_of(since, rule.week_start).toordinal(), step)
-            while True:
+            first, current = (_week_of(each, rule.week_start).toordinal() for each in (anchor, since))
+            for day in _aligned(first, current, 7 * rule.interval):
                 yield date.fromordinal(day), date.fromordinal(day + 6)
-                day += step
         case Frequency.DAILY:
-            day = _last_aligned(anchor.toordinal(), since.toordinal(), rule.interval)
-            while True:
+            for day in _aligned(anchor.toordinal(), since.toordinal(), rule.interval):
                 yield date.fromordinal(day), date.fromordinal(day)
-                day += rule.interval
         case Frequency.HOURLY:
             for day in range(since.toordinal(), date.max.toordinal()):
                 yield date.fromordinal(day), date.fromordinal(day)
 
 
-def _last_aligned(anchor: int, since: int, step: int) -> int:
-    """The last of anchor, anchor + step, … that is not after ``since``; at least the anchor."""
-    return anchor + max(0, (since - anchor) // step) * step
+def _aligned(anchor: int, since: int, step: int) -> Iterator[int]:
+    """Count anchor, anchor + step, …, from the last one that is not after ``since``; at least from the anchor."""
+    return itertools.count(anchor + max(0, (since - anchor) // step) * step, step)
 
 
 def _month(day: date) -> int:
@@ -319,36 +307,36 @@ def _matching_times(rule: Rule, start: datetime, first: date, last: date) -> lis
 
 def _day_matches(rule: Rule, day: date) -> bool:
     """Whether ``day`` matches all parts of the rule except BYMONTH, which is checked before."""
-    if rule.month_days:
-        length = calendar.monthrange(day.year, day.month)[1]
-        if day.day not in rule.month_days and day.day - length - 1 not in rule.month_days:
-            return False
-    if rule.year_days:
-        number, length = day.timetuple().tm_yday, 366 if calendar.isleap(day.year) else 365
-        if number not in rule.year_days and number - length - 1 not in rule.year_days:
-            return False
-    if rule.weeks:
-        number, length = _week_number(day, rule.week_start)
-        if number not in rule.weeks and number - length - 1 not in rule.weeks:
-            return False
+    if rule.month_days and not _is_listed(rule.month_days, *_in_month(day)):
+        return False
+    if rule.year_days and not _is_listed(rule.year_days, *_in_year(day)):
+        return False
+    if rule.weeks and not _is_listed(rule.weeks, *_week_number(day, rule.week_start)):
+        return False
     if rule.weekdays or rule.nth_weekdays:
         return day.weekday() in rule.weekdays or _nth_weekday_matches(rule, day)
     return True
+
+
+def _is_listed(numbers: frozenset[int], number: int, length: int) -> bool:
+    return number in numbers or number - length - 1 in numbers
+
+
+def _in_month(day: date) -> tuple[int, int]:
+    return day.day, calendar.monthrange(day.year, day.month)[1]
+
+
+def _in_year(day: date) -> tuple[int, int]:
+    return day.timetuple().tm_yday, 366 if calendar.isleap(day.year) else 365
 
 
 def _nth_weekday_matches(rule: Rule, day: date) -> bool:
     """Whether ``day`` is the nth such weekday of the month, or of the year for yearly rules without months."""
     if not rule.nth_weekdays:
         return False
-    if rule.frequency is Frequency.YEARLY and not rule.months:
-        number, length = day.timetuple().tm_yday, 366 if calendar.isleap(day.year) else 365
-    else:
-        number, length = day.day, calendar.monthrange(day.year, day.month)[1]
-    weekday = day.weekday()
-    return ((number - 1) // 7 + 1, weekday) in rule.nth_weekdays or (
-        -((length - number) // 7) - 1,
-        weekday,
-    ) in rule.nth_weekdays
+    number, length = _in_year(day) if rule.frequency is Frequency.YEARLY and not rule.months else _in_month(day)
+    from_start, from_end = (number - 1) // 7 + 1, -((length - number) // 7) - 1
+    return any((nth, day.weekday()) in rule.nth_weekdays for nth in (from_start, from_end))
 
 
 def _week_number(day: date, week_start: int) -> tuple[int, int]:

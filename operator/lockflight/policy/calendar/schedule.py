@@ -15,6 +15,7 @@ from lockflight.policy.calendar import windows
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains, is_lifted
 from lockflight.policy.calendar.meetings import MEETING_LENGTH, meetings
+from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime, instant_at, local_and_utc
 from lockflight.policy.calendar.trains import Trains, all_trains, trains
 from lockflight.policy.calendar.windows import change_window_times, critical_days
@@ -162,7 +163,7 @@ def _sprints(
 ) -> Iterator[Entry]:
     """The sprints with the trains that release their work."""
     past = {row.production: row.name for row in train_rows}
-    sprint = calendar_trains.sprint(max(calendar_trains.first_day, since.astimezone(calendar_trains.zone).date()))
+    sprint = calendar_trains.sprint(max(calendar_trains.first_day, calendar_trains.day_of(since)))
     while (start := calendar_trains.begins(sprint)) < until:
         train = calendar_trains.train(calendar_trains.of_sprint(sprint))
         number = (sprint.start - train.start).days // calendar_trains.sprint_days + 1
@@ -189,11 +190,10 @@ def _of_critical_dates(
             EntryKind.CRITICAL, name, f"Critical date: {critical.name}",
             instant_at(day, time(0), zone), instant_at(day + timedelta(days=1), time(0), zone), all_day=True,
         )  # fmt: skip
-        occurrences = windows.freeze_occurrences(freeze)
-        if isinstance(occurrences, windows.SingleOccurrence):
+        for start, end in windows.freeze_occurrences(freeze).overlapping(Span(since, until)):
             yield Entry(
                 EntryKind.FREEZE, f"{name}.freeze{'.edit' if is_edit else ''}", f"Freeze: {critical.name}{edited}",
-                occurrences.span.start, occurrences.span.end,
+                start, end,
                 f"Critical date {day}. {_describe_selector(freeze)}", reason=f"{critical.name}{edited}",
             )  # fmt: skip
 
@@ -214,25 +214,13 @@ def _of_freeze(freeze: FreezeWindow, since: datetime, until: datetime) -> Iterat
         return
     uid, title = f"freeze.{freeze.metadata.namespace}.{freeze.metadata.name}", f"Freeze: {freeze.spec.reason}"
     occurrences = windows.freeze_occurrences(freeze)
-    if isinstance(occurrences, windows.SingleOccurrence):
-        end = None if occurrences.span.end == windows.FOREVER else occurrences.span.end
+    for start, end in occurrences.overlapping(Span(since, until)):
         yield Entry(
             EntryKind.FREEZE,
-            uid,
+            uid if freeze.spec.recurrence is None else f"{uid}.{start:%Y%m%dT%H%M%SZ}",
             title,
-            occurrences.span.start,
-            end,
-            _describe_selector(freeze),
-            reason=freeze.spec.reason,
-        )
-        return
-    for span in occurrences.between(since - occurrences.duration, until):
-        yield Entry(
-            EntryKind.FREEZE,
-            f"{uid}.{span.start:%Y%m%dT%H%M%SZ}",
-            title,
-            span.start,
-            span.end,
+            start,
+            None if end == windows.FOREVER else end,
             _describe_selector(freeze),
             reason=freeze.spec.reason,
         )

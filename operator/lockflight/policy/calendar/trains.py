@@ -97,6 +97,10 @@ class Trains:
         text = self._sprints.length or api.DEFAULT_LENGTH
         return int(text[:-1]) * (7 if text[-1] == "w" else 1)
 
+    def day_of(self, instant: datetime) -> date:
+        """The calendar's date at that instant."""
+        return instant.astimezone(self.zone).date()
+
     def sprint(self, day: date) -> Sprint:
         """The sprint that contains ``day``. Sprints before the first one have negative numbers."""
         index = (day - self.first_day).days // self.sprint_days
@@ -166,7 +170,7 @@ class Trains:
 
     def find_train(self, name: str, near: datetime) -> Train | None:
         """The train of that name with a time around ``near``. Raises InvalidTime."""
-        index = self._named(name, near.astimezone(self.zone).date())
+        index = self._named(name, self.day_of(near))
         return self.train(index) if index is not None else None
 
     def _named(self, name: str, near: date) -> int | None:
@@ -184,19 +188,18 @@ class Trains:
         return self._identified[name, day]
 
     def _identify(self, name: str, day: date) -> Train | None:
-        def day_of(instant: datetime) -> date:
-            return instant.astimezone(self.zone).date()
-
         def is_due(index: int) -> bool:
-            return day in (day_of(self.planned_start(index)), day_of(self._times(index).production))
+            return day in (self.day_of(self.planned_start(index)), self.day_of(self._times(index).production))
 
         nearby, named = self._nearby(day), self._named(name, day)
         found = named if named is not None and is_due(named) else next(filter(is_due, nearby), None)
         if found is None and named is not None:
-            before, after = (day_of(self._times(index).production) for index in (named - 1, named + 1))
+            before, after = (self.day_of(self._times(index).production) for index in (named - 1, named + 1))
             found = named if before <= day <= after else None
         if found is None:
-            found = next((index for index in nearby if self.is_close(day, day_of(self.planned_start(index)))), None)
+            found = next(
+                (index for index in nearby if self.is_close(day, self.day_of(self.planned_start(index)))), None
+            )
         return self.train(found) if found is not None else None
 
     def planned_start(self, index: int) -> datetime:
@@ -211,7 +214,7 @@ class Trains:
     def unknown_moves(self, now: datetime) -> dict[MovedTrain, datetime]:
         """The moves to a time after ``now`` whose name no train has, each with that time. Raises InvalidTime."""
         coming = ((row, time) for row in self.moved if (time := self._instant(row.production)) > now)
-        return {row: time for row, time in coming if self._named(row.name, time.astimezone(self.zone).date()) is None}
+        return {row: time for row, time in coming if self._named(row.name, self.day_of(time)) is None}
 
     def check_moves(self) -> None:
         """Raise InvalidTime if a moved train has times that are not possible, however far away it is."""
@@ -231,7 +234,7 @@ class Trains:
         if new_times is not None:
             # Cut-off and candidate move by as many days.
             planned, production = production, self._instant(new_times.production)
-            day += production.astimezone(self.zone).date() - planned.astimezone(self.zone).date()
+            day += self.day_of(production) - self.day_of(planned)
         cut_off, candidate = new_times.cut_off if new_times else None, new_times.candidate if new_times else None
         return Train(
             index=index,
@@ -390,7 +393,7 @@ class CalendarState:
 
 def calendar_state(trains: Trains, now: datetime) -> CalendarState:
     """The state of ``trains`` at ``now``. Raises InvalidTime."""
-    today = now.astimezone(trains.zone).date()
+    today = trains.day_of(now)
     upcoming = tuple(islice((t for t in trains.since(today) if now < t.until), TRAINS_SHOWN))
     boarding = next(t for t in trains.since(today) if now < t.cut_off)
     sprint = trains.sprint(today) if today >= trains.first_day else None
@@ -444,7 +447,7 @@ def past_trains(calendar: ReleaseCalendar, now: datetime) -> tuple[TrainStatus, 
     ]
     if calendar_trains:
         after = max((row.production for row in (*rows, *upcoming)), default=None)
-        day = calendar_trains.first_day if after is None else after.astimezone(calendar_trains.zone).date()
+        day = calendar_trains.first_day if after is None else calendar_trains.day_of(after)
         computed = takewhile(lambda train: train.production <= now, calendar_trains.since(day))
         rows += [train_status(train) for train in computed if after is None or train.production > after]
     rows = [_once_decided(calendar, row) if row.postponed else row for row in rows]
@@ -460,8 +463,7 @@ def _once_decided(calendar: ReleaseCalendar, row: TrainStatus) -> TrainStatus:
 
 
 def _today(calendar_trains: Trains, row: TrainStatus) -> Train | None:
-    day = row.production.astimezone(calendar_trains.zone).date()
-    return calendar_trains.identify(row.name, day) if calendar_trains else None
+    return calendar_trains.identify(row.name, calendar_trains.day_of(row.production)) if calendar_trains else None
 
 
 def is_postponed(calendar: ReleaseCalendar, row: TrainStatus) -> bool:
@@ -485,14 +487,12 @@ def all_trains(calendar: ReleaseCalendar, since: datetime, now: datetime) -> Ite
     past, calendar_trains = past_trains(calendar, now), trains(calendar)
     first = past[0].production if past else now
     if calendar_trains and since < first and len(past) == PAST_TRAINS:
-        earlier = takewhile(
-            lambda t: t.production < first, calendar_trains.since(since.astimezone(calendar_trains.zone).date())
-        )
+        earlier = takewhile(lambda t: t.production < first, calendar_trains.since(calendar_trains.day_of(since)))
         yield from (train_status(train) for train in earlier if train.until > since)
     yield from (row for row in past if row.production_until > since)
     if calendar_trains:
         last_production = max([now, *(row.production for row in past[-1:])])
-        day = max(since, last_production).astimezone(calendar_trains.zone).date()
+        day = calendar_trains.day_of(max(since, last_production))
         yield from (
             train_status(t) for t in calendar_trains.since(day) if t.production > last_production and t.until > since
         )

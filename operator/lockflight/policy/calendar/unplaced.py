@@ -285,9 +285,9 @@ def trains_in(
             if own is not None and _has_train(calendar, releases, stop, own.name):
                 known.add(own)
             all_trains = trains(calendar)
-            for train in islice(all_trains.since(now.astimezone(all_trains.zone).date()), _MAX_TRAINS_AHEAD):
+            for train in islice(all_trains.since(all_trains.day_of(now)), _MAX_TRAINS_AHEAD):
                 if now < train.until:
-                    day = all_trains.planned_start(train.index).astimezone(all_trains.zone).date()
+                    day = all_trains.day_of(all_trains.planned_start(train.index))
                     known.add(KnownName(kind=NameKind.TRAIN, name=train.name, day=day.isoformat()))
     return known
 

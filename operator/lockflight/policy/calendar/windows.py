@@ -48,6 +48,11 @@ class SingleOccurrence:
         """As ``Recurrence.around``."""
         return NearestSpans(self.span if self.span.covers(now) else None, self.span if now < self.span.start else None)
 
+    def overlapping(self, period: Span) -> Iterator[Span]:
+        """As ``Recurrence.overlapping``."""
+        if self.span.start < period.end and period.start < self.span.end:
+            yield self.span
+
 
 FreezeOccurrences = SingleOccurrence | Recurrence
 
@@ -151,9 +156,8 @@ def change_window_around(calendar: ReleaseCalendar, window: ChangeWindow, now: d
     times = _window_recurrence(calendar, window)
     if window.on_holidays is not OnHolidays.CLOSED:
         return times.around(now)
-    closed, zone = business_days(calendar).holiday_name, times.where
-    starts = times.between(now - times.duration, now + _MOMENT)
-    current = [span for span in starts if span.covers(now) and closed(span.start.astimezone(zone).date()) is None]
+    closed = business_days(calendar).holiday_name
+    current = change_window_times(calendar, window, now, now + _MOMENT)
     return NearestSpans(max(current, key=lambda span: span.end, default=None), _following(times, now, closed))
 
 
@@ -163,9 +167,8 @@ def change_window_times(
     """The times of ``window`` that overlap [since, until), in order. Raises InvalidTime."""
     times = _window_recurrence(calendar, window)
     closed = business_days(calendar) if window.on_holidays is OnHolidays.CLOSED else None
-    for span in times.between(since - times.duration, until):
-        day = span.start.astimezone(times.where).date()
-        if span.end > since and (closed is None or closed.holiday_name(day) is None):
+    for span in times.overlapping(Span(since, until)):
+        if closed is None or closed.holiday_name(span.start.astimezone(times.where).date()) is None:
             yield span
 
 

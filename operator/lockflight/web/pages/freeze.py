@@ -191,11 +191,8 @@ def _effects(
 
 def held_by(freeze: FreezeWindow, objects: ReadableObjects, stacks: Sequence[str], root: str) -> list[str]:
     """The releases of these stacks that a freeze would hold, each with its environment."""
-    environments = list(objects.all(Environment, stacks))
-    tiers = {(e.metadata.namespace, e.metadata.name): e.spec.tier for e in environments}
-    applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in objects.all(Release, stacks)}
     changes, promotions = objects.all(ChangeRequest, (*stacks, root)), objects.all(Promotion, stacks)
-    return held_releases(freeze, changes, promotions, tiers, applications, environments)
+    return held_releases(freeze, changes, promotions, objects.all(Release, stacks), objects.all(Environment, stacks))
 
 
 def _time(visit: Visit, instant: datetime | None, otherwise: str) -> str:

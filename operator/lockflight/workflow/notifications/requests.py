@@ -155,13 +155,8 @@ def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:
     changes = [change for stack in {*selected_stacks, root} for change in deps.store.list(ChangeRequest, stack)]
     promotions = [promotion for stack in selected_stacks for promotion in deps.store.list(Promotion, stack)]
     environments = [each for stack in selected_stacks for each in deps.store.list(Environment, stack)]
-    tiers = {(e.metadata.namespace, e.metadata.name): e.spec.tier for e in environments}
     releases = [release for stack in selected_stacks for release in deps.store.list(Release, stack)]
-    applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in releases}
-    held = (
-        held_releases(each, changes, promotions, tiers, applications, environments)
-        for each in versions_in_force([freeze])
-    )
+    held = (held_releases(each, changes, promotions, releases, environments) for each in versions_in_force([freeze]))
     return list(dict.fromkeys(name for names in held for name in names))
 
 

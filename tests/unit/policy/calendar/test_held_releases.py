@@ -4,13 +4,10 @@ from typing import Any
 
 import pytest
 
-from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase
 from lockflight.policy.calendar.held_releases import held_releases
-from tests.unit.policy.builders import NOW, change, freeze, hours, promotion
+from tests.unit.policy.builders import NOW, change, environment, freeze, hours, promotion, release
 
-TIERS = {("payments", "production"): Tier.PRODUCTION, ("payments", "uat"): Tier.UAT}
-APPLICATIONS = {("payments", "payments-2.4.0"): "payments"}
 IN_PRODUCTION = "payments-2.4.0 in payments/production"
 
 
@@ -44,4 +41,4 @@ def test_a_freeze_holds_back(
     waiting = promotion(phase=waits)
     waiting = waiting.model_copy(update={"status": waiting.status.model_copy(update={"change": "chg-1"})})
     promotions = [waiting] if waits else []
-    assert held_releases(freeze(**spec), [planned_change], promotions, TIERS, APPLICATIONS, environments=()) == held
+    assert held_releases(freeze(**spec), [planned_change], promotions, [release()], [environment()]) == held
