@@ -13,8 +13,9 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import shortened
+from lockflight.api.common import LONG_AGO, shortened
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.models import Living
 from lockflight.api.notifier import MAX_THREADS, News, NotifierStatus, Thread
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -115,6 +116,20 @@ class Message:
 def item_id(*parts: str | None) -> str:
     """A short identifier of a request, which depends on all parts."""
     return sha256("\n".join(part or "" for part in parts).encode()).hexdigest()[:16]
+
+
+def item_about(subject: Living, item_type: str, title: str, *identity: str | None) -> Item:
+    """An item on this object, dated at its creation. Its ID depends on the object's UID and on ``identity``."""
+    meta = subject.metadata
+    return Item(
+        id=item_id(meta.uid, *identity),
+        type=item_type,
+        stack=meta.namespace,
+        kind=subject.kind,
+        name=meta.name,
+        at=meta.creation_timestamp or LONG_AGO,
+        title=title,
+    )
 
 
 def plain(text: str, limit: int = 300) -> str:

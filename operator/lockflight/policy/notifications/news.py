@@ -10,6 +10,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import counted
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
@@ -19,7 +20,7 @@ from lockflight.policy.audit import events
 from lockflight.policy.audit.events import Decided, Finished, Measured, RuleEvent, RulesChanged
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.common.verdicts import format_utc
-from lockflight.policy.notifications.message import Item, item_id, plain
+from lockflight.policy.notifications.message import Item, item_about, plain
 
 _AHEAD: Final = timedelta(days=1)
 """How long before a freeze or a meeting it is announced."""
@@ -93,8 +94,8 @@ def _describe_record(
         case Measured():
             return _measured(event)
         case events.ChangeEnded(phase="Expired" | "Canceled"):
-            phase = event.phase.lower()
-            return News.DECIDED, f"change.{phase}", f"{subject.name} {_has(phase)}: {event.title}", ()
+            ending = "has expired" if event.phase == "Expired" else "was canceled"
+            return News.DECIDED, f"change.{event.phase.lower()}", f"{subject.name} {ending}: {event.title}", ()
         case Decided(no_delegation_from=None, relayed_from=ticket):
             decision = _ratification(event, change) or _DECIDED[record.action]
             kind = f"{_TYPES.get(subject.kind, 'rule')}.{record.action.value[0].lower()}{record.action.value[1:]}"
@@ -201,17 +202,10 @@ def with_held_releases(item: Item, held_releases: Sequence[str]) -> Item:
     """News about a freeze, with the releases that it holds back."""
     if not held_releases:
         return replace(item, details=(*item.details, "It holds back no release at the moment."))
-    names, unlisted = (
-        ", ".join(plain(name, 120) for name in held_releases[:_MAX_HELD]),
-        len(held_releases) - _MAX_HELD,
-    )
-    releases = "1 release" if len(held_releases) == 1 else f"{len(held_releases)} releases"
-    text = f"Holds back {releases}: {names}{f' and {unlisted} more' if unlisted > 0 else ''}"
+    names = ", ".join(plain(name, 120) for name in held_releases[:_MAX_HELD])
+    more = f" and {len(held_releases) - _MAX_HELD} more" if held_releases[_MAX_HELD:] else ""
+    text = f"Holds back {counted(len(held_releases), 'release')}: {names}{more}"
     return replace(item, details=(*item.details, text))
-
-
-def _has(phase: str) -> str:
-    return "has expired" if phase == "expired" else "was canceled"
 
 
 def _command(record: AuditRecordSpec) -> str:
@@ -242,14 +236,10 @@ def announcements(
             and next_time is not None
             and now < next_time.start <= now + _AHEAD
         ):
-            yield Item(
-                id=item_id(meta.uid, f"{next_time.start:%Y-%m-%dT%H:%MZ}"),
-                type="freeze.begins",
-                stack=meta.namespace,
-                kind=freeze.kind,
-                name=meta.name,
+            title = plain(f"Freeze {meta.name} begins at {format_utc(next_time.start)}: {freeze.spec.reason}")
+            yield replace(
+                item_about(freeze, "freeze.begins", title, f"{next_time.start:%Y-%m-%dT%H:%MZ}"),
                 at=next_time.start - _AHEAD,
-                title=plain(f"Freeze {meta.name} begins at {format_utc(next_time.start)}: {freeze.spec.reason}"),
                 details=(f"Ends at {format_utc(next_time.end)}" if next_time.end else "Until it is lifted",),
                 page=("calendar",),
                 command=f"lockflight -n {meta.namespace} calendar",
@@ -258,14 +248,10 @@ def announcements(
     for calendar in calendars:
         meeting, meta = calendar.status.next_meeting, calendar.metadata
         if meeting is not None and now < meeting.at <= now + _AHEAD:
-            yield Item(
-                id=item_id(meta.uid, f"{meeting.at:%Y-%m-%dT%H:%MZ}"),
-                type="meeting.begins",
-                stack=meta.namespace,
-                kind=calendar.kind,
-                name=meta.name,
+            title = plain(f"{meeting.name} at {format_utc(meeting.at)}: {undecided} open decisions")
+            yield replace(
+                item_about(calendar, "meeting.begins", title, f"{meeting.at:%Y-%m-%dT%H:%MZ}"),
                 at=meeting.at - _AHEAD,
-                title=plain(f"{meeting.name} at {format_utc(meeting.at)}: {undecided} open decisions"),
                 page=("cab",),
                 command="lockflight cab agenda -A"
                 if meta.namespace == root

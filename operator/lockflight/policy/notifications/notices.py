@@ -12,7 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import GROUP, LONG_AGO, Decision, RoleCount, Tier, find
+from lockflight.api.common import GROUP, Decision, RoleCount, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.governance import approval_numbers
 from lockflight.api.models import Rule
@@ -23,7 +23,7 @@ from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.changes.approval_reasons import steps_to_complete
 from lockflight.policy.common.kubectl import approve_command
 from lockflight.policy.common.verdicts import format_utc
-from lockflight.policy.notifications.message import Item, item_id, plain
+from lockflight.policy.notifications.message import Item, item_about, item_id, plain
 from lockflight.policy.notifications.requests import environments_of, hold_news
 from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance, what_is_undone
 from lockflight.policy.releases.services import service_of
@@ -39,10 +39,12 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
     ended = find(status.conditions, reasons.STALLED)
     if ended is not None and ended.status == "True" and now - ended.last_transition_time > _AFTER_END:
         return
-    about = _about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
+    about = item_about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
     about = replace(about, page=("changes", meta.namespace, meta.name), environments=environments_of(change))
     command = approve_command(change, "--role {role}")
-    yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
+    yield from _uncounted(
+        about, meta.uid, status.approvals, status.uncounted_approvals, status.missing_approvals, command
+    )
     requesters = frozenset(same_person(name) for name in (meta.creator, change.spec.requested_by) if name)
     if status.missing_statements and requesters:
         yield replace(
@@ -78,9 +80,9 @@ def undoing_notices(
             waiting = [each for change in open_changes for each in awaiting_acceptance(change)]
             latest += (each.fix for each in waiting if each.is_rollback)
             what = what_is_undone(waiting) if waiting and obstacle.waits else "a fix"
+            title = f"{meta.name} would undo {what} in {name}"
             news = replace(
-                _about(release, "release.undoesFix", f"{meta.name} would undo {what} in {name}"),
-                id=item_id(meta.uid, "undoes", name, *latest),
+                item_about(release, "release.undoesFix", title, "undoes", name, *latest),
                 details=(plain(obstacle.message, len(obstacle.message)),),
                 command=f"lockflight -n {meta.namespace} why {meta.name}",
                 environments=((meta.namespace, name),),
@@ -96,12 +98,14 @@ def sign_off_notices(promotion: Promotion) -> Iterator[Item]:
     if status.phase is not Phase.AWAITING_SIGN_OFF:
         return
     about = replace(
-        _about(promotion, "promotion.signOffNotCounted", f"A sign-off of {meta.name} does not count"),
+        item_about(promotion, "promotion.signOffNotCounted", f"A sign-off of {meta.name} does not count"),
         page=("sign-off", meta.namespace, meta.name),
         environments=((meta.namespace, promotion.spec.environment_ref.name),),
     )
     command = f"lockflight -n {meta.namespace} sign-off {meta.name} --role {{role}}"
-    yield from _uncounted(about, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs, command)
+    yield from _uncounted(
+        about, meta.uid, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs, command
+    )
 
 
 def rule_notices(rule: Rule) -> Iterator[Item]:
@@ -110,14 +114,16 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
     if not status.missing_approvals:
         return
     about = replace(
-        _about(rule, "rule.approvalNotCounted", f"An approval of {rule.kind} {meta.name} does not count"),
+        item_about(rule, "rule.approvalNotCounted", f"An approval of {rule.kind} {meta.name} does not count"),
         page=("cab",),
         environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
     )
     command = approve_command(rule, "--role {role}")
     uncounted, numbers = status.uncounted_approvals, approval_numbers(status)
     hold = hold_news(rule)
-    for item in _uncounted(about, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers):
+    for item in _uncounted(
+        about, meta.uid, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers
+    ):
         yield replace(item, title=plain(f"{item.title}: {hold[0]}"), details=(hold[1], *item.details)) if hold else item
 
 
@@ -133,9 +139,9 @@ def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iter
         # The cluster may also be that of a central Argo CD, which a baseline names.
         or any(each.name == meta.name for each in environment.status.unreachable_clusters)
     )
+    title = f"Cluster {meta.name} has not been ready since {format_utc(outage.since)}"
     yield replace(
-        _about(cluster, "cluster.notReady", f"Cluster {meta.name} has not been ready since {format_utc(outage.since)}"),
-        id=item_id(meta.uid, "not ready", outage.since.isoformat()),
+        item_about(cluster, "cluster.notReady", title, "not ready", outage.since.isoformat()),
         at=outage.since,
         details=(OUTAGE_ADVICE, f"For the platform team: {plain(ready.message, len(ready.message))}"),
         command=f"kubectl -n {meta.namespace} describe clusters.{GROUP} {meta.name}",
@@ -145,21 +151,9 @@ def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iter
     )
 
 
-def _about(subject: ChangeRequest | Promotion | Release | Rule | Cluster, item_type: str, title: str) -> Item:
-    meta = subject.metadata
-    return Item(
-        id=meta.uid,
-        type=item_type,
-        stack=meta.namespace,
-        kind=subject.kind,
-        name=meta.name,
-        at=meta.creation_timestamp or LONG_AGO,
-        title=title,
-    )
-
-
-def _uncounted(
+def _uncounted(  # noqa: PLR0913
     about: Item,
+    uid: str,
     entries: Sequence[Decision],
     uncounted: Sequence[UncountedDecision] | None,
     missing: Sequence[RoleCount] | None,
@@ -174,7 +168,7 @@ def _uncounted(
         again = decision.reason.is_outdated and any(need.role == decision.role for need in missing or ())
         yield replace(
             about,
-            id=item_id(about.id, "not counted", str(number), decision.reason.value),
+            id=item_id(uid, "not counted", str(number), decision.reason.value),
             details=(plain(decision.message, len(decision.message)), *(["Please decide again."] if again else [])),
             command=command.format(role=decision.role) if again else "",
             role=decision.role,

@@ -12,6 +12,7 @@ from email.utils import format_datetime, parseaddr
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
+from lockflight.api.common import counted
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.notifications.message import Item, Message, link
 
@@ -39,18 +40,17 @@ def headline(message: Message) -> str:
     if len(message.covered) == 1:
         return message.covered[0].title
     decisions = "1 decision is needed" if requests == 1 else f"{requests} decisions are needed"
-    other_items = len(message.covered) - requests
-    happened = "1 event" if other_items == 1 else f"{other_items} events"
-    return ", ".join(filter(None, [decisions if requests else "", happened if other_items else ""]))
+    events = len(message.covered) - requests
+    return ", ".join(filter(None, [decisions if requests else "", counted(events, "event") if events else ""]))
 
 
 def _rest(message: Message) -> str:
     return f"and {message.more} more" if message.more else ""
 
 
-def _next_command(item: Item, base: str) -> str:
-    """The next command, if there are no web pages."""
-    return "" if link(base, item) else item.command
+def _texts(item: Item, base: str) -> list[str]:
+    """Its details, and the next command if there are no web pages."""
+    return [text for text in (*item.details, "" if link(base, item) else item.command) if text]
 
 
 def _where(item: Item) -> str:
@@ -98,7 +98,7 @@ def _slack_body(message: Message, base: str) -> dict[str, Any]:
         address = link(base, item)
         title = {"type": "link", "url": address} if address else {"type": "text"}
         lines.append([{"type": "text", "text": "• "}, {**title, "text": _where(item)}])
-        lines += [_with_links(f"    {text}") for text in (*item.details, _next_command(item, base)) if text]
+        lines += [_with_links(f"    {text}") for text in _texts(item, base)]
     lines += [_with_links(_rest(message))] if message.more else []
     blocks = [{"type": "rich_text", "elements": [{"type": "rich_text_section", "elements": line} for line in lines]}]
     return {**body, "blocks": blocks} if len(_json(blocks)) <= _MAX_BLOCKS_SIZE else body
@@ -116,9 +116,7 @@ def _slack_text(message: Message, base: str) -> str:
     for item in message.items:
         title, address = _where(item).translate(_SLACK_ESCAPES), link(base, item)
         lines.append(f"• <{address}|{title.replace('|', '¦')}>" if address else f"• {title}")
-        lines += [
-            f"    {text.translate(_SLACK_ESCAPES)}" for text in (*item.details, _next_command(item, base)) if text
-        ]
+        lines += [f"    {text.translate(_SLACK_ESCAPES)}" for text in _texts(item, base)]
     lines += filter(None, [_rest(message)])
     return "\n".join(lines)
 
@@ -139,7 +137,7 @@ def _card(message: Message, base: str, *, details: bool) -> Post:
         blocks.append(_runs(_where(item), **_opens(address)))
         if details:
             url = item.data.get("url", "")
-            texts = filter(None, (*item.details, _next_command(item, base)))
+            texts = _texts(item, base)
             blocks += [_runs(text, isSubtle=True, **_opens(url if url in text else "")) for text in texts]
     if message.more:
         blocks.append(_runs(_rest(message)))

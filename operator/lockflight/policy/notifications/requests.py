@@ -6,7 +6,7 @@ the request lasts, so that people are asked once, and reminded shortly before th
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Final
 
@@ -39,7 +39,7 @@ from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.verdicts import format_utc
-from lockflight.policy.notifications.message import Item, item_id, plain
+from lockflight.policy.notifications.message import Item, item_about, plain
 from lockflight.policy.promotions.attesting import results_to_report, resume_step
 from lockflight.policy.promotions.canaries.progress import running_canaries
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -96,15 +96,8 @@ def _request(subject: ChangeRequest | Promotion | Rule, step: NextStep, item_typ
 
     Notifiers have stored the IDs that they sent, so ``identity`` must never change for a request.
     """
-    meta = subject.metadata
-    return Item(
-        id=item_id(meta.uid, step.who, *identity),
-        type=item_type,
-        stack=meta.namespace,
-        kind=subject.kind,
-        name=meta.name,
-        at=meta.creation_timestamp or LONG_AGO,
-        title=plain(f"{step.what[:1].upper()}{step.what[1:]}"),
+    return replace(
+        item_about(subject, item_type, plain(f"{step.what[:1].upper()}{step.what[1:]}"), step.who, *identity),
         command=step.command or "",
         role=step.who or "",
         not_for=frozenset(step.barred or ()),
@@ -428,17 +421,12 @@ def canary_requests(promotion: Promotion) -> Iterator[Item]:
             continue
         is_paused, position = canary.state is CanaryState.PAUSED, f" at {canary.position}" if canary.position else ""
         resume = resume_step(promotion, canary).command if is_paused else None
-        yield Item(
-            # Each pause has its own deadline, in each cluster.
-            id=item_id(meta.uid, canary.role, canary.name, canary.state.value, canary.due_by.isoformat()),
-            type="promotion.resumeRequested" if is_paused else "promotion.canaryWaiting",
-            stack=meta.namespace,
-            kind=promotion.kind,
-            name=meta.name,
-            at=meta.creation_timestamp or datetime.min.replace(tzinfo=UTC),
-            title=plain(
-                f"Resume or abort {canary.name}: {subject}" if is_paused else f"{canary.name} waits: {subject}"
-            ),
+        item_type = "promotion.resumeRequested" if is_paused else "promotion.canaryWaiting"
+        title = plain(f"Resume or abort {canary.name}: {subject}" if is_paused else f"{canary.name} waits: {subject}")
+        # Each pause has its own deadline, in each cluster.
+        identity = canary.role, canary.name, canary.state.value, canary.due_by.isoformat()
+        yield replace(
+            item_about(promotion, item_type, title, *identity),
             details=(
                 f"It is paused{position}." if is_paused else plain(f"It waits{position}: {canary.message}", 512),
                 f"Unless it continues, it is aborted at {format_utc(canary.due_by)}.",
