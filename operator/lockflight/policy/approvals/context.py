@@ -59,9 +59,8 @@ def known_failures(
     ]
     own = {name.rpartition("/")[2] for name in change.spec.environments}
     for promotion in promotions:
-        has_ended = promotion.status.has_ended
         has_failed = any(entry.result == "Failed" for entry in promotion.status.attestations)
-        is_failure = (has_ended and has_failed) or failed_watch(promotion) is not None
+        is_failure = (promotion.status.has_ended and has_failed) or failed_watch(promotion) is not None
         if is_failure and promotion.spec.environment_ref.name not in own:
             failures.append(f"{promotion.metadata.namespace}/{promotion.metadata.uid}")
     return tuple(dict.fromkeys((*(change.status.known_failures or ()), *sorted(failures))))

@@ -21,7 +21,7 @@ The complete approval of a rule is sealed (see ``in_force``): from then on, 2, 3
 The lists themselves, and what each binds its entries to, are in ``decisions``.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import combinations, takewhile
@@ -291,7 +291,9 @@ class Ballot[E: Entry]:
         voter = _voters(counted, persons)
         distinct = {role: [voter[name] for name in sorted(people)] for role, people in by_role.items()}
         rejected = next((_author(e) for e in entries if self._is_rejection(e)), self.rejected_elsewhere)
-        ignored = _describe_ignored(entries, approvals, objections)
+        ignored = {
+            n: f"{_author(entries[n])} ({entries[n].role}) {objections[n]}" for n in approvals if n in objections
+        }
         filled, required = assign_roles(distinct, self.needs), {need.role for need in self.needs}
         # Whoever approves beyond the required number counts, too.
         index_of_voter: dict[str, int] = {}
@@ -484,17 +486,6 @@ def _standing_approvals(
         and index not in unrelated
         and not any(entries[n].role == entry.role and replaces(n, index) for n in range(index + 1, len(entries)))
     ]
-
-
-def _describe_ignored[E: Entry](
-    entries: Sequence[E], approvals: Iterable[int], objections: Mapping[int, Objection]
-) -> dict[int, str]:
-    """By index: whose approval does not count, and why."""
-    return {
-        index: f"{_author(entries[index])} ({entries[index].role}) {objections[index]}"
-        for index in approvals
-        if index in objections
-    }
 
 
 def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, Objection]:

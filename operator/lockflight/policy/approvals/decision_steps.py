@@ -10,6 +10,7 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
+from lockflight.api.fixes import UndoneFix
 from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
@@ -27,6 +28,7 @@ from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.common.kubectl import approve_command, confirm_command, how_to_approve
 from lockflight.policy.common.steps import step
+from lockflight.policy.releases.fixes.undone_text import accept_command, how_to_accept, what_it_would_do
 
 
 def approval_step(change: ChangeRequest, role: str, count: int, *, ratifies: bool = False) -> NextStep:
@@ -54,6 +56,20 @@ def confirmation_step(change: ChangeRequest, role: str, unmet: Sequence[Approval
         why=f"it is approved under the condition {list_conditions(own)}",
         command=confirm_command(change, role),
         kubectl=how_to_confirm(change, own[0]),
+    )
+
+
+def acceptance_step(change: ChangeRequest, undone: Sequence[UndoneFix], role: str = "") -> NextStep:
+    """Return the step that accepts those losses that wait for it, by default in the first role that may."""
+    asked = [each for each in undone if each.roles]
+    role = role or next(role for each in asked for role in each.roles or ())
+    return step(
+        StepAction.ACCEPT_LOSS,
+        role,
+        f"decide whether change {change.metadata.name} may {what_it_would_do(undone)}",
+        change,
+        command=accept_command(change, asked, role),
+        kubectl=how_to_accept(change, undone),
     )
 
 

@@ -66,7 +66,7 @@ def _own_hold(change: ChangeRequest) -> _Shown:
     event = event_in_change(change, EventType.HELD)
     if hold is not None:
         is_moot = change.status.phase is ChangePhase.CLOSED and is_carried_out(change)
-        state = {"lifted": is_moot, "open_in": None if _is_over(change) else meta.namespace}
+        state = {"lifted": is_moot, "open_in": None if is_past_its_use(change) else meta.namespace}
         yield event.with_fields(comment=hold.reason), None, dict(state)
     else:
         # The hold has ended. Who ended it is only known if exactly one edit was made since the status showed it.
@@ -118,7 +118,8 @@ def _ended_at(change: ChangeRequest) -> datetime | None:
     return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
 
 
-def _is_over(change: ChangeRequest) -> bool:
+def is_past_its_use(change: ChangeRequest) -> bool:
+    """Whether the change was canceled, has ended, or only awaits its review."""
     phase = change.status.phase
     return change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW))
 
@@ -216,7 +217,7 @@ def with_inherited_pauses(
 
     ``events`` are all that stand, by stack, and ``promotions`` those of its releases.
     """
-    if change.spec.type is ChangeType.EMERGENCY or _is_over(change) or is_carried_out(change):
+    if change.spec.type is ChangeType.EMERGENCY or is_past_its_use(change) or is_carried_out(change):
         return change
     if any(_rolls_back_under(each, change) for each in promotions):
         events = dict.fromkeys(events, ())

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction
+from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.policy.common.commands import (
     create_change_command,
@@ -18,7 +18,7 @@ from lockflight.policy.common.commands import (
     schedule_command,
 )
 from lockflight.policy.common.request import Request
-from lockflight.policy.common.steps import create_change, create_object, patch_spec, step
+from lockflight.policy.common.steps import create_change, create_promotion, patch_spec, step
 
 READING_AGAIN: Final = "the operator to read the target again; if this stays, tell the platform team"
 """What a gate waits for while it is not known what runs."""
@@ -38,6 +38,13 @@ def platform_repairs(request: Request, what: str, command: str | None = None) ->
 def team_repairs(request: Request, what: str, command: str | None = None) -> NextStep:
     """Return a repair by the delivery team, which can remove the cause and keep the release."""
     return repair(request, DELIVERY_TEAM, what, command)
+
+
+def abort_step(request: Request, promotion: str, what: str) -> NextStep:
+    """Return a repair in which the delivery team aborts the promotion with that name."""
+    aborted = StepObject.model_construct(kind="Promotion", namespace=request.stack, name=promotion)
+    aborting = team_repairs(request, what, f"lockflight -n {request.stack} abort {promotion}")
+    return aborting.with_fields(kubectl=patch_spec(aborted, {"abort": True}))
 
 
 def new_version(request: Request, application: str, first: str = "", options: str = "") -> NextStep:
@@ -107,12 +114,11 @@ def ask_again(request: Request, application: str, what: str, *, has_change: bool
     """Return the step that creates another promotion like this one. A removal that ``has_change`` needs a new one."""
     stack, release, environment = request.stack, request.release, request.environment
     command = promote_command(stack, release, environment)
-    spec: dict[str, object] = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}}
-    if request.promotion is not None:
-        spec |= request.promotion.spec.dump({"action", "removal", "current_values", "earlier_secrets"})
+    kept = {"action", "removal", "current_values", "earlier_secrets"}
+    spec = request.promotion.spec.dump(kept) if request.promotion is not None else {}
     if request.action is Action.ROLLBACK:
         command += " --rollback"
     elif request.action is Action.REMOVE:
         command = remove_command(stack, application, environment, request.removal, raises_change=has_change)
-    kubectl = create_object("Promotion", stack, f"{release}-{environment}", spec | {"action": request.action})
+    kubectl = create_promotion(stack, release, environment, spec | {"action": request.action})
     return step(StepAction.PROMOTE, DELIVERY_TEAM, what, request.subject, command=command, kubectl=kubectl)

@@ -43,6 +43,11 @@ def approve_edit_arguments(obj: ChangeRequest | Rule, options: str = "") -> str:
     return " ".join(filter(None, (what, options, f"--generation {meta.generation}")))
 
 
+def edit_command(rule: Rule) -> str:
+    """The command that edits a rule."""
+    return f"kubectl -n {rule.metadata.namespace} edit {BY_NAME[rule.kind].short} {rule.metadata.name}"
+
+
 def reject_command(rule: Rule) -> str:
     """The command that rejects the waiting edit of a rule."""
     meta = rule.metadata

@@ -49,7 +49,7 @@ class IgnoredFields:
 
     def __init__(self, pointers: Iterable[str]) -> None:
         """Raises ValueError if a JSON pointer is invalid."""
-        self._patterns = tuple(tuple(segment for segment in pointer_segments(pointer)) for pointer in pointers)
+        self._patterns = tuple(map(pointer_segments, pointers))
 
     def covers(self, segments: Sequence[str | int]) -> bool:
         """Whether the field at ``segments`` is ignored."""

@@ -10,6 +10,7 @@ from typing import Final, Self
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, ChangeRef, Promotion, PromotionStatus
+from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 
 _NOTHING_YET: Final = PromotionStatus.model_construct()
@@ -44,6 +45,11 @@ class Request:
             change=spec.change_request_ref,
             promotion=promotion,
         )
+
+    @classmethod
+    def ahead(cls, release: Release, environment: str) -> Self:
+        """Return the request to deploy a release, which nobody has made yet."""
+        return cls(stack=release.metadata.namespace, release=release.metadata.name, environment=environment)
 
     @classmethod
     def under(cls, change: ChangeRequest, release: str, environment: str) -> Self:

@@ -72,6 +72,12 @@ def create_change(stack: str, release: str, environment: str, more: Mapping[str,
     return create_object("ChangeRequest", stack, f"{release}-{environment}", spec, name=name)
 
 
+def create_promotion(stack: str, release: str, environment: str, more: Mapping[str, object]) -> str:
+    """The kubectl command that creates a promotion, with ``more`` in its spec."""
+    spec = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}, **more}
+    return create_object("Promotion", stack, f"{release}-{environment}", spec)
+
+
 def rollback_plan(strategy: str) -> dict[str, object]:
     """Return the ``rollbackPlan`` of a change's spec. A strategy that people carry out needs their steps."""
     steps = {"steps": ["HOW"]} if step_option(strategy) else {}

@@ -123,11 +123,8 @@ _MERGE_TAG: Final = "tag:yaml.org,2002:merge"
 """Helm writes it out after its post-renderer."""
 
 
-class _Missing:
-    """A placeholder for a key that was not read yet."""
-
-
-_NO_KEY: Final = _Missing()
+_NO_KEY: Final = object()
+"""Stands for a key that was not read yet."""
 
 
 @dataclass(slots=True, eq=False)

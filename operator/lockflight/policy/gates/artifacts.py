@@ -124,10 +124,9 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
             "the release has not passed upstream, so its tested images are not known yet: see gate Order",
             *(pass_first(inputs.request, name) for name in upstream.names if name not in deployment_records),
         ).consequence_of(reasons.ORDER)
-    entry, tested_in = inputs.effective.spec.entry, ", ".join(deployment_records)
-    local = entry.images.local if entry and entry.images else ()
+    tested_in = ", ".join(deployment_records)
     tested = (image for deployment_record in deployment_records.values() for image in deployment_record.images)
-    allowed = _image_identities(tested) | _image_identities(local)
+    allowed = _image_identities(tested) | _image_identities(_local_images(inputs))
     allowed |= _copies(inputs, plan, allowed)
     by_tag = _images_where(plan, lambda image: _is_among(image, allowed) and not _is_among(image, allowed, rule))
     if by_tag:
@@ -160,14 +159,14 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     is_first = not (upstream.names or upstream.skipped)
     if not plan.other_images or is_first:
         return None
-    deployment_records, entry = passed_environments(inputs, upstream), inputs.effective.spec.entry
+    deployment_records = passed_environments(inputs, upstream)
     known = [
         image for deployment_record in deployment_records.values() for image in deployment_record.other_images or ()
     ]
     if (not known or upstream.is_proven_here) and isinstance(inputs.observed.running_footprints, tuple):
         known += [image for footprint in inputs.observed.running_footprints for image in footprint.other_images]
     known += [image for deployment_record in deployment_records.values() for image in deployment_record.images]
-    known += entry.images.local if entry and entry.images else ()
+    known += _local_images(inputs)
     identities, registries = _image_identities(known), image_registries(inputs.effective.spec)
     untested = [
         image
@@ -184,6 +183,11 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     again = f"promote {inputs.release.metadata.name} there again with that image"
     advice = f"remove it from the values of {name}, {again}, or add it to spec.entry.images.local"
     return waiting(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"{problem}: {advice}", _allow_images(inputs))
+
+
+def _local_images(inputs: GateInput) -> tuple[str, ...]:
+    entry = inputs.effective.spec.entry
+    return entry.images.local if entry and entry.images else ()
 
 
 def _allow_images(inputs: GateInput) -> NextStep:
@@ -264,11 +268,10 @@ def _config_release_problem(inputs: GateInput, plan: Plan) -> Verdict | None:
             "only change values",
             _new_version(inputs),
         )
-    entry = inputs.effective.spec.entry
     base_images = _image_identities(
         i for row in base.status.environments if row.digest == base.status.digest for i in row.images
     )
-    base_images |= _image_identities(entry.images.local if entry and entry.images else ())
+    base_images |= _image_identities(_local_images(inputs))
     if not base_images:
         name, request = base.metadata.name, inputs.request
         first = team_repairs(request, f"promote {name} first", plan_command(request.stack, name, request.environment))
@@ -302,19 +305,14 @@ def _copies(inputs: GateInput, plan: Plan, identities: Collection[str]) -> set[s
     return _image_identities(i for i in plan.images if any(is_copy_of(i, each, registries) for each in identities))
 
 
-def _registries_to_name(images: Iterable[str], known: Collection[str]) -> tuple[str, ...]:
-    """Return the registries of those ``images`` that differ from a ``known`` one only in their name."""
-    digests, identities = set(map(digest_of, known)) - {""}, _image_identities(known)
-    copies = (image for image in images if digest_of(image) in digests and not _is_among(image, identities))
-    return tuple(sorted({name.registry for name in map(parse_image, copies) if name is not None}))
-
-
 def _in_other_registry(inputs: GateInput, plan: Plan, identities: Collection[str], problem: str) -> Verdict | None:
     """Return a denial that names the setting to add, if the untested images differ only in their registry."""
     unknown = [image for image in plan.images if not _is_among(image, identities)]
-    if not all(_registries_to_name([image], identities) for image in unknown):
+    digests, names = set(map(digest_of, identities)) - {""}, [parse_image(image) for image in unknown]
+    if None in names or not digests.issuperset(map(digest_of, unknown)):
         return None
-    needed = dict.fromkeys((*image_registries(inputs.effective.spec), *_registries_to_name(unknown, identities)))
+    registries = sorted(name.registry for name in names if name is not None)
+    needed = dict.fromkeys((*image_registries(inputs.effective.spec), *registries))
     name, line = inputs.effective.name, f"spec.entry.images.registries: [{', '.join(needed)}]"
     return denied(
         reasons.IMAGE_NOT_TESTED_UPSTREAM,

@@ -8,7 +8,6 @@ of the gates' input ``s`` in which the change is created, submitted, completed, 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Submission
@@ -31,8 +30,6 @@ from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import Assumption, PartialInput, with_objects, with_observed
 from lockflight.policy.releases.routes.expected import SOMEBODY, expected_change
-
-_ASSESSED: Final = DeclaredRisk(assessment=SOMEBODY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,9 +55,9 @@ def assume_approved(s: PartialInput, verdict: Verdict, at: datetime, _now: datet
     if verdict.reason == reasons.NOT_SUBMITTED:
         entry = Submission(role="requester", by=f"{SOMEBODY} else", generation=change.metadata.generation)
         return with_status(s, change, submissions=(*change.status.submissions, entry))
-    plan = s.observed.plan if isinstance(s.observed.plan, Plan) else _placeholder_plan(s, change)
-    if not isinstance(s.observed.plan, Plan):
-        return with_observed(s, plan=plan)
+    if not isinstance(plan := s.observed.plan, Plan):
+        namespace = s.observed.namespace.name if s.observed.namespace else ""
+        return with_observed(s, plan=Plan(namespace, (), assumed_digest(s)))
     if verdict.reason == reasons.PLAN_CHANGED:
         return _replans(s, change, plan)
     if verdict.reason == reasons.CONDITION_UNMET and any(each.enforces_condition for each in change.status.observed):
@@ -88,20 +85,17 @@ def _new_change(s: PartialInput, at: datetime) -> PartialInput | None:
     return with_objects(s.assuming(Assumption.ROUTE), changes=(completed(change, s),), bulk_change=None)
 
 
-def _placeholder_plan(s: PartialInput, change: ChangeRequest) -> Plan:
-    """Return a stand-in for a plan that is not known, with the digest that people have approved, if any."""
-    environment = s.effective.name if s.effective else ""
-    planned_digest = next((row.digest for row in change.status.plans if row.environment == environment), None)
-    digest = s.release.status.digest if s.release else None
-    namespace = s.observed.namespace.name if s.observed.namespace else ""
-    return Plan(
-        namespace, (), planned_digest or canonical_digest({"environment": environment, "release": digest or ""})
-    )
+def assumed_digest(s: PartialInput) -> str:
+    """Return the digest for a plan that is not known: the one that people approve in the change, if it has one."""
+    environment, plans = s.request.environment, s.change.status.plans if s.change else ()
+    planned = next((row.digest for row in plans if row.environment == environment), None)
+    release = s.release.status.digest if s.release else None
+    return planned or canonical_digest({"environment": environment, "release": release or ""})
 
 
 def _replans(s: PartialInput, change: ChangeRequest, plan: Plan) -> PartialInput:
     """Return the input in which the change has the current plan."""
-    environment = s.effective.name if s.effective else ""
+    environment = s.request.environment
     rows = (
         *(row for row in change.status.plans if row.environment != environment),
         ChangePlan(environment=environment, digest=plan.digest),
@@ -127,7 +121,7 @@ def with_approvals(s: PartialInput, change: ChangeRequest, asked: Iterable[str])
         for number in range(1, MAX_ROLE_COUNT + 1)
     )
     # They approve for whatever runs then, so a risk that the forecast only estimates does not void their approvals.
-    environment = s.effective.name if s.effective else ""
+    environment = s.request.environment
     plans = tuple(
         plan.with_fields(base=None) if plan.environment == environment else plan for plan in change.status.plans
     )
@@ -138,11 +132,10 @@ def with_approvals(s: PartialInput, change: ChangeRequest, asked: Iterable[str])
 def assume_complete(s: PartialInput, verdict: Verdict, _at: datetime, _now: datetime) -> PartialInput | None:
     """Return the input after the requester has added the missing statements, which voids earlier approvals."""
     change = s.change
-    if change is None or verdict.reason in (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE):
+    unhelped = (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE, reasons.ANALYSIS_SKIPPED)
+    if change is None or verdict.reason in unhelped or s.objects.bulk_change is not None:
         return None
-    if verdict.reason == reasons.ANALYSIS_SKIPPED:
-        return None
-    return with_objects(s, changes=(completed(change, s),)) if s.objects.bulk_change is None else None
+    return with_objects(s, changes=(completed(change, s),))
 
 
 def completed(change: ChangeRequest, s: PartialInput) -> ChangeRequest:
@@ -152,14 +145,15 @@ def completed(change: ChangeRequest, s: PartialInput) -> ChangeRequest:
     if rollback is None or (change.spec.rollback_plan and change.spec.rollback_plan.strategy is rollback.strategy):
         # The usual plan is there already. If it is not possible, people roll back by hand.
         rollback = RollbackPlan(strategy=Strategy.MANUAL, steps=(SOMEBODY,))
-    risk = change.spec.risk.with_fields(assessment=SOMEBODY) if change.spec.risk else None
-    spec = change.spec.with_fields(
-        risk=risk or _ASSESSED,
-        rollback_plan=rollback,
-        impact=(change.spec.impact or Impact()).with_fields(security=SOMEBODY),
-    )
+    risk = (change.spec.risk or DeclaredRisk()).with_fields(assessment=SOMEBODY)
+    impact = (change.spec.impact or Impact()).with_fields(security=SOMEBODY)
+    return edited(change, risk=risk, rollback_plan=rollback, impact=impact)
+
+
+def edited(change: ChangeRequest, **fields: object) -> ChangeRequest:
+    """Return the change with these fields in its spec. The new generation voids its approvals."""
     meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
-    return change.with_fields(spec=spec, metadata=meta)
+    return change.with_fields(metadata=meta, spec=change.spec.with_fields(**fields))
 
 
 def with_status(s: PartialInput, change: ChangeRequest, **update: object) -> PartialInput:

@@ -30,6 +30,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.removals import RemovalOptions
 from lockflight.api.routes import RouteKind
+from lockflight.policy.approvals.decision_steps import acceptance_step
 from lockflight.policy.changes.removal_text import deleted_data, describe_refusal
 from lockflight.policy.common.commands import edit_environment_command, remove_command
 from lockflight.policy.common.gate_steps import (
@@ -40,7 +41,6 @@ from lockflight.policy.common.gate_steps import (
     team_repairs,
     wait_until,
 )
-from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 from lockflight.policy.gates.gate import Foreseen, Gate
 from lockflight.policy.gates.plan_problems import BEARINGS, closed_by
@@ -56,11 +56,8 @@ from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.promotions.urgency import terms_of_promotion
 from lockflight.policy.releases.fixes.acceptance import judged_values
 from lockflight.policy.releases.fixes.undone_text import (
-    accept_command,
     describe_undone,
     describe_values,
-    how_to_accept,
-    what_it_would_do,
 )
 from lockflight.policy.releases.routes.route import route_of
 from lockflight.policy.releases.services import describe_absence, service_of
@@ -92,28 +89,24 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/binding.md."""
     recheck_at = now + RECHECK_INTERVAL
     target = inputs.environment.target_namespace(inputs.release.spec.application)
-    if isinstance(inputs.observed.plan, PlanProblem) and inputs.observed.plan.reason in (
-        *CLUSTER_PROBLEMS,
-        reasons.CLUSTER_NOT_LISTED,
-    ):
-        return closed_by(
-            inputs.observed.plan, inputs, now, is_final=inputs.observed.plan.reason == reasons.CLUSTER_NOT_LISTED
-        )
+    plan = inputs.observed.plan
+    if isinstance(plan, PlanProblem) and plan.reason in (*CLUSTER_PROBLEMS, reasons.CLUSTER_NOT_LISTED):
+        return closed_by(plan, inputs, now, is_final=plan.reason == reasons.CLUSTER_NOT_LISTED)
     closed = _check_place(inputs, target, recheck_at) or _check_absence(inputs, now) or _check_room(inputs, now)
-    if not (inputs.removes_without_namespace and inputs.observed.plan is not None):
+    if not (inputs.removes_without_namespace and plan is not None):
         closed = (
             closed or _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
         )
     if closed is not None:
         return closed
-    if isinstance(inputs.observed.plan, PlanProblem):
-        return closed_by(inputs.observed.plan, inputs, now, is_final=inputs.observed.plan.final)
-    if inputs.observed.plan is None:
+    if isinstance(plan, PlanProblem):
+        return closed_by(plan, inputs, now, is_final=plan.final)
+    if plan is None:
         message = "it is not known yet what would be applied: the operator is rendering the charts"
         return waiting(reasons.PLAN_MISSING, message, in_progress(inputs.request, PLANNING), retry_at=recheck_at)
     verdict = (
-        _check_deployer(inputs, inputs.observed.plan, now)
-        or _check_helm_releases(inputs, inputs.observed.plan, target, recheck_at)
+        _check_deployer(inputs, plan, now)
+        or _check_helm_releases(inputs, plan, target, recheck_at)
         or _check_existing_objects(inputs, target, now)
     )
     return with_tool_settings(with_values(verdict, inputs, now), inputs, now)
@@ -502,15 +495,5 @@ def with_values(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict
 def _accepting(s: GateInput, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
     """Yield the step with which an approver accepts the lost values, once the change has a plan to approve."""
     change = s.objects.bulk_change or s.change
-    if change is None or (patch := how_to_accept(change, rows)) is None:
-        return
-    role = next(role for each in rows for role in each.roles or ())
-    yield step(
-        StepAction.ACCEPT_LOSS,
-        role,
-        f"decide whether change {change.metadata.name} may {what_it_would_do(rows)}",
-        change,
-        why="; ".join(each.message for each in rows),
-        command=accept_command(change, rows, role),
-        kubectl=patch,
-    )
+    if change is not None and rows and change.status.plan_digest is not None:
+        yield acceptance_step(change, rows).with_fields(why="; ".join(each.message for each in rows))

@@ -105,18 +105,23 @@ def _unproven_since(s: PartialInput, gate: str) -> tuple[str, ...] | None:
 
 def emergency_bypass(s: PartialInput, change_control: Verdict) -> EmergencyBypass | None:
     """Return what the promotion's emergency skips, or None. ``change_control`` is the verdict of that gate."""
-    change, effective = s.change, s.effective
-    if effective is not None and effective.spec.change_control is None:
+    if s.effective is not None and s.effective.spec.change_control is None:
         return _on_the_way_to_production(s)
-    if change is None or effective is None or s.release is None or not change.is_emergency:
+    change, rule = s.change, _own_terms(s)
+    if change is None or rule is None or s.release is None:
         return None
-    rule = emergency_terms(effective.spec.change_control)
-    if rule is None or change_control.outcome in (Outcome.DENIED, Outcome.NOT_APPLICABLE):
+    if change_control.outcome in (Outcome.DENIED, Outcome.NOT_APPLICABLE):
         return None
     if change_control.reason == reasons.BACK_OUT:
         # The original change already permits this rollback.
         return None
     return EmergencyBypass(s, change, rule, approved=change_control.outcome is Outcome.PASSED)
+
+
+def _own_terms(s: PartialInput) -> EmergencyTerms | None:
+    """The environment's terms for the promotion's change; None unless that is an emergency which it accepts."""
+    is_emergency = s.change is not None and s.change.is_emergency
+    return emergency_terms(s.effective.spec.change_control) if is_emergency and s.effective is not None else None
 
 
 def _on_the_way_to_production(s: PartialInput) -> EmergencyBypass | None:
@@ -164,21 +169,14 @@ def earlier_sign_offs(environments: Mapping[str, EffectiveEnvironment]) -> Itera
 
 def skips(s: PartialInput, gate: Gate, verdict: Verdict) -> bool:
     """Return whether the change is an emergency that skips this closed gate once it is approved."""
-    rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
-    if rule is None or s.change is None or not s.change.is_emergency:
-        return False
-    skip = gate.skip
-    return skip is not None and skip.owed_as in rule.bypass and verdict.reason in skip.reasons
+    rule, skip = _own_terms(s), gate.skip
+    return rule is not None and skip is not None and skip.owed_as in rule.bypass and verdict.reason in skip.reasons
 
 
 def may_skip_order(s: PartialInput, now: datetime, evaluate_one: Judge) -> bool:
     """Return whether the promotion's emergency, approved or not, may skip the environments that are missing."""
-    rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
-    if (ahead := _on_the_way_to_production(s)) is not None:
-        rule = ahead.terms
-    elif rule is None or s.change is None or not s.change.is_emergency:
-        return False
-    shortcut = _shorter_path(s, rule)
+    rule = ahead.terms if (ahead := _on_the_way_to_production(s)) is not None else _own_terms(s)
+    shortcut = _shorter_path(s, rule) if rule is not None else None
     return shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open
 
 

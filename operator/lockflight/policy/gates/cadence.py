@@ -23,9 +23,9 @@ from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.on_train import Place, describe_stop, lift_command
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, describe_unknown_moves, trains
-from lockflight.policy.common.commands import emergency_rollback_command
+from lockflight.policy.common.commands import edit_environment_command, emergency_rollback_command
 from lockflight.policy.common.gate_steps import new_version, platform_repairs, wait_until
-from lockflight.policy.common.kubectl import reject_command
+from lockflight.policy.common.kubectl import edit_command, reject_command
 from lockflight.policy.common.steps import patch_spec, step
 from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Bearing, Gate, Opening, Skip
@@ -59,7 +59,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             if inputs.effective.calendar_in_root
             else "this stack or the operator's namespace"
         )
-        edit = f"kubectl -n {inputs.request.stack} edit lfenv {inputs.effective.name}"
+        edit = edit_environment_command(inputs.stack, inputs.effective.name)
         return waiting(
             CALENDAR_MISSING,
             f"spec.calendarRef: ReleaseCalendar {ref.name} does not exist in {namespaces}: create it",
@@ -101,13 +101,17 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
         return too_early or not_applicable(f"calendar {calendar_key(calendar)} has no release trains")
     if not route.needs_train:
         return too_early or not_applicable(f"{inputs.release.metadata.name} {route}")
+    # An emergency or a rollback is no candidate: it is neither replaced nor dropped, and waits for no decision.
+    is_candidate = not route.is_emergency and not inputs.rollback
+    is_production = inputs.effective.spec.tier is Tier.PRODUCTION
     # A replaced candidate never takes its train, so its times are of no interest.
-    if (replaced := _replaced(inputs, route)) is not None:
+    if is_candidate and (replaced := _replaced(inputs)) is not None:
         return replaced
     place = place_in(inputs, inputs.release, calendar, route.replaces, now)
-    dropped = _dropped(inputs, route, place)
+    # What was dropped may still be tested.
+    dropped = _dropped(inputs, place) if is_candidate and is_production else None
     # While people have yet to settle when the train leaves, nobody can tell whether the lead time matters.
-    if dropped is None and (unsettled := _unsettled(inputs, route, place)) is not None:
+    if is_candidate and dropped is None and (unsettled := unsettled_time(place, is_production=is_production)):
         return unsettled
     train = dropped or _train(inputs, route, place, schedule, now)
     if too_early is None or train.open:
@@ -119,10 +123,9 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
     return both.opened_by(*(each.with_fields(at=opens) for each in cause.steps))
 
 
-def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
+def _replaced(inputs: GateInput) -> Verdict | None:
     """Return a verdict if another release has taken this one's place on its train."""
-    is_candidate = not route.is_emergency and not inputs.rollback
-    successor = replaced_by(inputs, inputs.release) if is_candidate else None
+    successor = replaced_by(inputs, inputs.release)
     if successor is None or successor.status.route is None:
         return None
     # The message is stored in the superseded promotion, so it must stay true if the successor loses its place.
@@ -133,22 +136,14 @@ def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
     return waiting(reasons.CANDIDATE_REPLACED, f"{name} {successor.status.route.message}; {advice}", go_on)
 
 
-def _dropped(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
-    """Return a verdict if its service was taken off its train. It may still be tested."""
-    if inputs.effective.spec.tier is not Tier.PRODUCTION or route.is_emergency or inputs.rollback:
-        return None
+def _dropped(inputs: GateInput, place: Place) -> Verdict | None:
+    """Return a verdict if its service was taken off its train."""
     if (drop := place.drop_from(place.train)) is None:
         return None
     message = f"{describe_stop(drop)}; it takes the next train, unless you run {lift_command(drop)}"
     request, until = inputs.request, place.train.production_until
     wait = wait_until(request, f"the next train of {request.release}, which was dropped from its own", until)
     return waiting(reasons.DROPPED_FROM_TRAIN, message, wait, retry_at=until).because_of(drop)
-
-
-def _unsettled(inputs: GateInput, route: Route, place: Place) -> Verdict | None:
-    if route.is_emergency or inputs.rollback:
-        return None
-    return unsettled_time(place, is_production=inputs.effective.spec.tier is Tier.PRODUCTION)
 
 
 def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now: datetime) -> Verdict:
@@ -258,7 +253,9 @@ def unsettled_time(place: Place, *, is_production: bool) -> Verdict | None:
             f"train {row.name} is held, because the edit of calendar {calendar_key(calendar)} leaves it no valid "
             f"times: {error}; correct the edit, or undo it"
         )
-        return _closed(reasons.POSTPONEMENT_PENDING, message, calendar, _edit_step(calendar, "correct or undo"))
+        return _closed(
+            reasons.POSTPONEMENT_PENDING, message, calendar, calendar_step(calendar, "correct or undo the edit of")
+        )
     return _unknown_move(place, calendar, unknown, is_corrected=edited is not None) if unknown else None
 
 
@@ -319,20 +316,17 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
 def _approval_steps(calendar: ReleaseCalendar, effect: str) -> tuple[NextStep, ...]:
     """Return the steps to approve the calendar's edit, or to correct it if it has a mistake elsewhere."""
     if any(each.reason == reasons.EDIT_INVALID for each in calendar.status.conditions):
-        return (_edit_step(calendar, "correct or undo"),)
+        return (calendar_step(calendar, "correct or undo the edit of"),)
     what = f"approve or reject the edit of calendar {calendar.metadata.name}, which {effect}"
-    return tuple(each.with_fields(what=what) for each in rule_steps(calendar)) or (_edit_step(calendar, "look at"),)
-
-
-def _edit_step(calendar: ReleaseCalendar, verb: str) -> NextStep:
-    return calendar_step(calendar, f"{verb} the edit of")
+    return tuple(each.with_fields(what=what) for each in rule_steps(calendar)) or (
+        calendar_step(calendar, "look at the edit of"),
+    )
 
 
 def calendar_step(calendar: ReleaseCalendar, verb: str) -> NextStep:
     """Return the step in which the platform team edits the calendar. Its name follows ``verb``."""
-    meta = calendar.metadata
-    edit = f"kubectl -n {meta.namespace} edit lfcal {meta.name}"
-    return step(StepAction.REPAIR, PLATFORM_TEAM, f"{verb} calendar {meta.name}", calendar, command=edit, kubectl=edit)
+    what, edit = f"{verb} calendar {calendar.metadata.name}", edit_command(calendar)
+    return step(StepAction.REPAIR, PLATFORM_TEAM, what, calendar, command=edit, kubectl=edit)
 
 
 def _closed(

@@ -15,7 +15,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.environment import ChangeControl, NormalChange
-from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction, StepObject
+from lockflight.api.next_steps import REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.answers import quoted_objection, rejecting_entry
@@ -46,10 +46,11 @@ from lockflight.policy.changes.risk import effective_risk, running_base, target_
 from lockflight.policy.changes.rollback_strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.status import current_uses, observed_approvals
 from lockflight.policy.changes.tickets import why_ticket_falls_short
+from lockflight.policy.common.commands import edit_environment_command
 from lockflight.policy.common.digests import change_base, change_digest
-from lockflight.policy.common.gate_steps import platform_repairs, raise_change
+from lockflight.policy.common.gate_steps import abort_step, platform_repairs, raise_change
 from lockflight.policy.common.request import Request
-from lockflight.policy.common.steps import create_change, patch_spec, step
+from lockflight.policy.common.steps import create_change, step
 from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.assumed_change import assume_approved
 from lockflight.policy.gates.gate import Bearing, Cause, Gate, Opening
@@ -160,16 +161,12 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     if control.normal is None:
         name = inputs.effective.name
         message = f"environment {name} does not accept normal changes: its spec.changeControl.normal is not set"
-        edit = f"kubectl -n {inputs.request.stack} edit lfenv {name}"
+        edit = edit_environment_command(inputs.stack, name)
         repair = platform_repairs(inputs.request, f"say who approves normal changes in {name}", edit)
         return denied(reasons.CHANGE_TYPE_NOT_ALLOWED, message, repair)
     emergency = emergency_terms(control) if change.is_emergency else None
-    refused_emergency = (
-        refuse_emergency(change, inputs.effective.name, emergency, now) if emergency is not None else None
-    )
-    if refused_emergency is not None:
-        return refused_emergency
-    return _approved(inputs, change, control.normal, now, emergency)
+    refusal = refuse_emergency(change, inputs.effective.name, emergency, now) if emergency is not None else None
+    return refusal or _approved(inputs, change, control.normal, now, emergency)
 
 
 def _with_its_pauses(inputs: GateInput, change: ChangeRequest) -> ChangeRequest:
@@ -224,14 +221,7 @@ def _no_change(inputs: GateInput) -> Verdict:
             kubectl=create_change(stack, request.release, request.environment, {}, name=name),
         )
         return waiting(reasons.CHANGE_MISSING, message, named)
-    repair = step(
-        StepAction.REPAIR,
-        DELIVERY_TEAM,
-        f"create change {name}, or else abort {promotion.name}",
-        promotion,
-        command=f"lockflight -n {stack} abort {promotion.name}",
-        kubectl=patch_spec(promotion, {"abort": True}),
-    )
+    repair = abort_step(request, promotion.name, f"create change {name}, or else abort {promotion.name}")
     return waiting(reasons.CHANGE_MISSING, message, repair)
 
 

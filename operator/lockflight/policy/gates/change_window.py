@@ -17,10 +17,13 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
-from lockflight.policy.calendar.windows import ChangeWindows, OpenWindow, windows_for, zone_name
+from lockflight.policy.calendar.windows import ChangeWindows, windows_for, zone_name
 from lockflight.policy.changes.edit_steps import field_step, reschedule_step, until_edited
+from lockflight.policy.common.commands import edit_environment_command
 from lockflight.policy.common.gate_steps import edit_change, platform_repairs, raise_change, wait_until
+from lockflight.policy.common.kubectl import edit_command
 from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.gates.assumed_change import edited
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Opening, Skip
 from lockflight.policy.gates.unknown import no_change_yet, unless_for_another_release
 from lockflight.policy.promotions.expected_duration import canary_duration
@@ -53,9 +56,8 @@ def _calendar_step(inputs: GateInput, what: str) -> NextStep:
     request, calendar = inputs.request, inputs.objects.calendar
     if calendar is None:
         what = f"give {request.environment} a release calendar with change windows"
-        return platform_repairs(request, what, f"kubectl -n {request.stack} edit lfenv {request.environment}")
-    meta = calendar.metadata
-    return platform_repairs(request, what, f"kubectl -n {meta.namespace} edit lfcal {meta.name}")
+        return platform_repairs(request, what, edit_environment_command(request.stack, request.environment))
+    return platform_repairs(request, what, edit_command(calendar))
 
 
 def _moving_step(change: ChangeRequest, what: str, start: datetime, end: datetime | None = None) -> NextStep:
@@ -85,9 +87,10 @@ def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) ->
     """Check the schedule and the windows. Without a change, the windows for standard changes apply."""
     kind = change.spec.type if change else ChangeType.STANDARD
     name, schedule = (change.metadata.name, change.spec.schedule) if change else ("", None)
-    windows = _windows(inputs, kind, now)
+    calendar = inputs.objects.calendar
+    windows = windows_for(calendar, kind, now) if calendar is not None else ChangeWindows((), None, None)
     needs_window = _required(inputs) and (kind is ChangeType.STANDARD or schedule is None)
-    if needs_window and (windows is None or not windows.names):
+    if needs_window and not windows.names:
         return _scheduled_by_train(inputs, change, now) or _window_missing(inputs, change, kind)
     if schedule is not None and now < schedule.start:
         start, end = _local_time(inputs, schedule.start), _local_time(inputs, schedule.end)
@@ -99,7 +102,7 @@ def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) ->
     ends: dict[str, datetime] = {}
     if schedule is not None:
         ends[f"the schedule of change {name}"] = schedule.end
-    if windows is not None and windows.current is not None:
+    if windows.current is not None:
         ends[f"change window {windows.current.name}"] = windows.current.span.end
     if not ends:
         return not_applicable(f"change {name} has no schedule, and no change window lists type {kind}")
@@ -172,9 +175,9 @@ def _wait_for_window(inputs: GateInput, at: datetime) -> NextStep:
     return wait_until(inputs.request, f"a change window in {inputs.effective.name}", at)
 
 
-def _window_closed(inputs: GateInput, change: ChangeRequest | None, windows: ChangeWindows | None) -> Verdict | None:
+def _window_closed(inputs: GateInput, change: ChangeRequest | None, windows: ChangeWindows) -> Verdict | None:
     """Return a verdict if there are change windows for this type of change, but none is open."""
-    if windows is None or not windows.names or windows.current is not None:
+    if not windows.names or windows.current is not None:
         return None
     names, next_window = ", ".join(windows.names), windows.next
     if next_window is None:
@@ -183,26 +186,14 @@ def _window_closed(inputs: GateInput, change: ChangeRequest | None, windows: Cha
             f"change windows {names} never open again: add one to spec.changeWindows of the calendar",
             _calendar_step(inputs, "add a change window"),
         )
-    message = (
-        f"change windows {names} are closed: {next_window.name} opens {_local_time(inputs, next_window.span.start)}"
-    )
     span = next_window.span
+    opens, closes = _local_time(inputs, span.start), _local_time(inputs, span.end)
+    message = f"change windows {names} are closed: {next_window.name} opens {opens}"
     if change is not None and change.spec.schedule is not None and span.start >= change.spec.schedule.end:
-        message += (
-            f", which is after the schedule of the change ends: move the schedule to {_period(inputs, next_window)}"
-        )
+        message += f", which is after the schedule of the change ends: move the schedule to {opens} until {closes}"
         moving = _moving_step(change, "move the schedule to a change window", span.start, span.end)
         return until_edited(change, reasons.WINDOW_CLOSED, message, moving, span.start)
     return waiting(reasons.WINDOW_CLOSED, message, _wait_for_window(inputs, span.start), retry_at=span.start)
-
-
-def _period(inputs: GateInput, window: OpenWindow) -> str:
-    return f"{_local_time(inputs, window.span.start)} until {_local_time(inputs, window.span.end)}"
-
-
-def _windows(inputs: GateInput, kind: ChangeType, now: datetime) -> ChangeWindows | None:
-    calendar = inputs.objects.calendar
-    return windows_for(calendar, kind, now) if calendar is not None else None
 
 
 def _local_time(inputs: GateInput, when: datetime) -> str:
@@ -214,9 +205,7 @@ def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime
     change = s.change
     if verdict.reason != WINDOW_MISSING or change is None or change.spec.schedule is not None or s.objects.bulk_change:
         return None
-    spec = change.spec.with_fields(schedule=Schedule(start=at, end=at + _LONG_SCHEDULE))
-    meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
-    return with_objects(s, changes=(change.with_fields(spec=spec, metadata=meta),))
+    return with_objects(s, changes=(edited(change, schedule=Schedule(start=at, end=at + _LONG_SCHEDULE)),))
 
 
 GATE: Final = Gate(

@@ -48,22 +48,14 @@ HELM_LOCKED = Reason("HelmLocked", "Helm release is locked")
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/concurrency.md."""
-    fix = _deployment_since_failed_watch(inputs)
-    if fix is not None:
-        return denied(
-            reasons.OVERTAKEN,
-            f"promotion {fix.metadata.name} has changed {inputs.effective.name} since the watch period failed, so "
-            "this rollback would undo that instead",
-            _roll_back_again(inputs),
-        )
-    fix = _deployment_since_request(inputs)
-    if fix is not None:
-        return denied(
-            reasons.OVERTAKEN,
-            f"promotion {fix.metadata.name} has changed {inputs.effective.name} since this rollback was requested, so "
-            "it would undo that, too",
-            _roll_back_again(inputs),
-        )
+    overtaking = (
+        (_deployment_since_failed_watch, "the watch period failed, so this rollback would undo that instead"),
+        (_deployment_since_request, "this rollback was requested, so it would undo that, too"),
+    )
+    for find, since in overtaking:
+        if (fix := find(inputs)) is not None:
+            message = f"promotion {fix.metadata.name} has changed {inputs.effective.name} since {since}"
+            return denied(reasons.OVERTAKEN, message, _roll_back_again(inputs))
     bad_watch = _bad_watch(inputs)
     if bad_watch is not None:
         return bad_watch

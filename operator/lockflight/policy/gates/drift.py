@@ -14,8 +14,7 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
 from lockflight.policy.changes.covered_rollback import back_out
 from lockflight.policy.changes.edit_steps import unless_too_late
-from lockflight.policy.common.gate_steps import edit_change, in_progress, raise_change, team_repairs
-from lockflight.policy.common.steps import patch_spec
+from lockflight.policy.common.gate_steps import abort_step, edit_change, in_progress, raise_change, team_repairs
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Bearing, Gate
 from lockflight.policy.gates.unknown import unreadable
@@ -72,11 +71,8 @@ def _replaced_in_earlier_cluster(inputs: GateInput, now: datetime) -> Verdict | 
         f"somebody has replaced {inputs.release.metadata.name} in {drift.namespace} without a promotion, so no further "
         "cluster follows"
     )
-    aborting = team_repairs(
-        inputs.request,
-        f"abort {meta.name} if that was meant, or else undo it with drift revert --env {name}",
-        f"lockflight -n {inputs.stack} abort {meta.name}",
-    ).with_fields(kubectl=patch_spec(inputs.request.subject, {"abort": True}))
+    what = f"abort {meta.name} if that was meant, or else undo it with drift revert --env {name}"
+    aborting = abort_step(inputs.request, meta.name, what)
     return waiting(reasons.DRIFT_DETECTED, message, aborting, retry_at=now + RECHECK_INTERVAL)
 
 

@@ -141,12 +141,9 @@ def _assume_done(s: PartialInput, _verdict: Verdict, at: datetime, _now: datetim
     for name, effective in s.objects.upstream.items():
         row = None if name in behind else find_deployment_record(s, name)
         # A retired environment cannot be passed anymore.
-        if not effective.spec.retired and (row is None or row.verified_at is None or not row.signed):
-            release = (
-                with_deployment_record(release, _completed_deployment_record(s, name, row, at))
-                if name in s.objects.environment_uids
-                else release
-            )
+        can_be_passed = not effective.spec.retired and name in s.objects.environment_uids
+        if can_be_passed and (row is None or row.verified_at is None or not row.signed):
+            release = with_deployment_record(release, _completed_deployment_record(s, name, row, at))
     return replace(s, release=release)
 
 

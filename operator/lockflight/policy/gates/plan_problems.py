@@ -6,6 +6,7 @@ gives the problem an ``advice``. A "final" problem denies the promotion, and any
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from lockflight.api import reasons
@@ -64,7 +65,7 @@ def _step_for(problem: PlanProblem, request: Request, application: str) -> NextS
     return (make or STEPS[problem.reason])(request, application)
 
 
-def _repair(who: str, what: str, command: str | None) -> _Step:
+def _repair(who: str, what: str, command: str | None = None) -> _Step:
     """``what`` and ``command`` may have places for the stack, environment, release, and application."""
 
     def make(request: Request, application: str) -> NextStep:
@@ -75,12 +76,8 @@ def _repair(who: str, what: str, command: str | None) -> _Step:
     return make
 
 
-def _platform(what: str, command: str | None = None) -> _Step:
-    return _repair(PLATFORM_TEAM, what, command)
-
-
-def _team(what: str, command: str | None = None) -> _Step:
-    return _repair(DELIVERY_TEAM, what, command)
+_platform: Final = partial(_repair, PLATFORM_TEAM)
+_team: Final = partial(_repair, DELIVERY_TEAM)
 
 
 def _new_version(first: str = "", options: str = "") -> _Step:

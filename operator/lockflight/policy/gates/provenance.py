@@ -13,6 +13,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.artifacts import Artifact, CheckedArtifact
 from lockflight.api.change_records import Bypass
+from lockflight.api.common import abridged
 from lockflight.api.promotion import Outcome
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Skip
@@ -55,11 +56,10 @@ def _check(inputs: GateInput, artifacts: Iterable[Artifact], now: datetime) -> V
     problems = worst_first(problem for each in judgments for problem in each.problems)
     if not problems:
         return passed(_describe([each.checked for each in judgments]))
-    worst, hidden = problems[0], len(problems) - _MAX_SHOWN
-    messages = [each.message for each in problems[:_MAX_SHOWN]] + ([f"and {hidden} more"] if hidden > 0 else [])
+    worst, message = problems[0], abridged((each.message for each in problems), _MAX_SHOWN, "; ")
     # No event announces a new signature.
     retry_at = None if worst.outcome is Outcome.DENIED else now + RECHECK_INTERVAL
-    return with_steps_of(replace(worst, message="; ".join(messages), retry_at=retry_at), problems)
+    return with_steps_of(replace(worst, message=message, retry_at=retry_at), problems)
 
 
 def _describe(artifacts: Sequence[CheckedArtifact]) -> str:

@@ -25,8 +25,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.covered_rollback import undoes_installation
 from lockflight.policy.common.commands import create_release_command, remove_command
-from lockflight.policy.common.gate_steps import in_progress, team_repairs, wait_until
-from lockflight.policy.common.steps import patch_spec
+from lockflight.policy.common.gate_steps import abort_step, in_progress, team_repairs, wait_until
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import Bearing, Gate
 from lockflight.policy.plans.adoption import verified_or_adopted
@@ -232,11 +231,16 @@ def _is_on_the_older_line(s: PartialInput, now: datetime) -> bool:
     return route.kind is not RouteKind.TRAIN or displaced_release(s) is not None
 
 
+def _in_place(n: RelatedApplication) -> Iterator[Release]:
+    """The neighbor's release that runs, and the one that is being deployed."""
+    deploying = (release for name, release in n.pending_releases if name == n.executing_promotion)
+    return filter(None, (n.release, *deploying))
+
+
 def _mismatches(inputs: GateInput) -> Iterator[str]:
     """The requirements between this release and its neighbors that do not hold, without advice."""
     for neighbor in inputs.observed.related_applications.values():
-        deploying = (release for name, release in neighbor.pending_releases if name == neighbor.executing_promotion)
-        for other in filter(None, (neighbor.release, *deploying)):
+        for other in _in_place(neighbor):
             for requiring, required in ((inputs.release, other), (other, inputs.release)):
                 allowed = required_version(requiring, required.spec.application)
                 if allowed is not None and not in_version_range(required.spec.version, allowed):
@@ -318,16 +322,13 @@ def _removing_dependent(inputs: GateInput, n: RelatedApplication, dependent: Rel
         command = remove_command(request.stack, n.application, request.environment, raises_change=is_controlled)
         return team_repairs(request, f"first remove {n.application}, which requires it", command)
     name = next(name for name, each in n.pending_releases if each is dependent)
-    promotion = StepObject(kind="Promotion", namespace=request.stack, name=name)
-    what, command = f"first abort {name}, whose release requires it", f"lockflight -n {request.stack} abort {name}"
-    return team_repairs(request, what, command).with_fields(kubectl=patch_spec(promotion, {"abort": True}))
+    return abort_step(request, name, f"first abort {name}, whose release requires it")
 
 
 def _broken_dependent(inputs: GateInput, n: RelatedApplication) -> _Problem | None:
     """Return the problem if an application that runs or is being deployed here does not accept this version."""
     application, version = inputs.release.spec.application, inputs.release.spec.version
-    deploying = [release for name, release in n.pending_releases if name == n.executing_promotion]
-    for release in (*([n.release] if n.release else []), *deploying):
+    for release in _in_place(n):
         allowed = required_version(release, application)
         if allowed is not None and not in_version_range(version, allowed):
             message = (

@@ -17,10 +17,11 @@ from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import LONG_AGO, ChangeType, Tier, format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
-from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.reasons import Reason
 from lockflight.api.release import DeploymentRecord
+from lockflight.policy.approvals.decision_steps import approval_step
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.separation_of_duties import barred_from_approving
 from lockflight.policy.calendar.windows import FOREVER
@@ -31,8 +32,6 @@ from lockflight.policy.common.gate_steps import (
     team_repairs,
     wait_until,
 )
-from lockflight.policy.common.kubectl import approve_command, how_to_approve
-from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import Verdict, format_utc, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Opening, Skip
 from lockflight.policy.history.passed_environments import (
@@ -226,13 +225,11 @@ def _to_continue(inputs: GateInput, name: str, cause: InterruptionCause) -> Next
 
 def _note_on_missing_values(analyses: Iterable[Analysis]) -> str:
     for analysis in analyses:
-        if analysis.blind_since or analysis.state is AnalysisState.INCONCLUSIVE:
-            return f"; time without a value does not count: {analysis.name}: {_why_unmeasured(analysis)}"
+        is_inconclusive = analysis.state is AnalysisState.INCONCLUSIVE
+        if analysis.blind_since or is_inconclusive:
+            cause = analysis.message if is_inconclusive else why_blind(analysis)
+            return f"; time without a value does not count: {analysis.name}: {cause}"
     return ""
-
-
-def _why_unmeasured(analysis: Analysis) -> str:
-    return analysis.message if analysis.state is AnalysisState.INCONCLUSIVE else why_blind(analysis)
 
 
 def _deployments(inputs: GateInput, deployment_record: DeploymentRecord) -> list[Promotion]:
@@ -355,19 +352,8 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return passed(f"{soaked.message}; {problem}, and {person} has approved it since")
     if not roles or not ballot.approver_since(LONG_AGO, "", deciding, inputs.observed.rights, now):
         return undecided
-    whole, role = inputs.objects.bulk_change or change, roles[0]
-    name = whole.metadata.name
-    command = approve_command(whole, f"--role {role}")
-    approval = step(
-        StepAction.APPROVE,
-        role,
-        f"approve change {name}",
-        whole,
-        count=1,
-        barred=tuple(barred_from_approving(change, inputs.release)) or None,
-        command=command,
-        kubectl=how_to_approve(whole, role, whole.status.plan_digest),
-    )
+    barred = tuple(barred_from_approving(change, inputs.release)) or None
+    approval = approval_step(inputs.objects.bulk_change or change, roles[0], 1).with_fields(barred=barred)
     message = (
         f"{problem}, and nobody has approved it since: {repair}, or, if the release is not at fault, have it "
         "approved once more"

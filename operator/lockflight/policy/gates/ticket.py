@@ -23,6 +23,7 @@ from lockflight.policy.changes.dead_end_steps import make_way
 from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovable_roles
 from lockflight.policy.changes.tickets import current_ticket, describe_ticket, fresh_until, required_system
 from lockflight.policy.common.gate_steps import in_progress, platform_repairs, raise_change, repair, wait_until
+from lockflight.policy.common.kubectl import edit_command
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import (
     RECHECK_INTERVAL,
@@ -140,11 +141,10 @@ def _unprovable(request: Request, change: ChangeRequest, system: ChangeSystem | 
     is_unchecked = _has_unchecked_approvals(change)
     if request.action is Action.ROLLBACK and not is_unchecked:
         return passed(f"a rollback does not wait for its ticket while {cause}", reasons.ROLLBACK_WITHOUT_TICKET)
-    edit = f"kubectl -n {meta.namespace} edit lfcs {meta.name}"
     return waiting(
         TICKET_APPROVALS_UNCHECKED if is_unchecked else reasons.TICKET_ROLES_UNPROVABLE,
         f"{cause}, so anybody could approve its tickets: {how_to_name_members(system.spec, unprovable)}",
-        platform_repairs(request, f"set spec.members of {meta.name}", edit),
+        platform_repairs(request, f"set spec.members of {meta.name}", edit_command(system)),
     )
 
 

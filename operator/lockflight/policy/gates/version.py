@@ -18,6 +18,7 @@ from lockflight.api.promotion import Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import ReleaseType
 from lockflight.api.services import Departure
+from lockflight.policy.approvals.decision_steps import acceptance_step
 from lockflight.policy.common.commands import promote_command
 from lockflight.policy.common.gate_steps import (
     new_version,
@@ -25,7 +26,7 @@ from lockflight.policy.common.gate_steps import (
     raise_change,
     team_repairs,
 )
-from lockflight.policy.common.steps import create_object, step
+from lockflight.policy.common.steps import create_promotion, step
 from lockflight.policy.common.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Cause, Gate
 from lockflight.policy.history.helm import target_history
@@ -42,14 +43,11 @@ from lockflight.policy.releases.base_release import (
 )
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
 from lockflight.policy.releases.fixes.undone_text import (
-    accept_command,
     describe_blocking,
     describe_losses,
     describe_undone,
-    how_to_accept,
     includes_options,
     waiting_reason,
-    what_it_would_do,
 )
 from lockflight.policy.releases.routes.advice import (
     for_lack_of_route,
@@ -142,14 +140,13 @@ def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
 
 def _going_back(inputs: GateInput) -> NextStep:
     stack, release, environment = inputs.request.stack, inputs.request.release, inputs.effective.name
-    spec = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}, "action": "Rollback"}
     return step(
         StepAction.PROMOTE,
         DELIVERY_TEAM,
         "to go back, create a promotion with action: Rollback",
         inputs.release,
         command=f"{promote_command(stack, release, environment)} --rollback",
-        kubectl=create_object("Promotion", stack, f"{release}-{environment}", spec),
+        kubectl=create_promotion(stack, release, environment, {"action": "Rollback"}),
     )
 
 
@@ -333,22 +330,14 @@ def unaccepted_losses(inputs: GateInput, now: datetime) -> Verdict | None:
 
 
 def _awaiting_acceptance(inputs: GateInput, undone: Sequence[UndoneFix], losses: str) -> Verdict:
-    asked, reason = [each for each in undone if each.roles], waiting_reason(undone)
+    reason = waiting_reason(undone)
     if (change := inputs.objects.bulk_change or inputs.change) is None:
         raising = raise_change(inputs.request, inputs.release.spec.application)
         message = describe_blocking(inputs.release, undone, None)
         return waiting(reason, message, raising).consequence_of(reasons.CHANGE_CONTROL)
-    role = next(role for each in asked for role in each.roles or ())
-    decision = step(
-        StepAction.ACCEPT_LOSS,
-        role,
-        f"decide whether change {change.metadata.name} may {what_it_would_do(undone)}",
-        change,
-        command=accept_command(change, asked, role),
-        kubectl=how_to_accept(change, undone),
-    )
-    message = f"{losses}: unless the team replaces the release, somebody with the role {role} has to accept that"
-    return waiting(reason, message, decision).behind(change)
+    decision = acceptance_step(change, undone)
+    ways = f"unless the team replaces the release, somebody with the role {decision.who} has to accept that"
+    return waiting(reason, f"{losses}: {ways}", decision).behind(change)
 
 
 def _running_without_release(inputs: GateInput) -> str | None:

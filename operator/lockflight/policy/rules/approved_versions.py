@@ -14,7 +14,6 @@ from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.standardchange import StandardChange
 from lockflight.formats import spellings
@@ -22,7 +21,7 @@ from lockflight.policy.approvals.decisions import rule_approvals
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals, rules_needing_approval
 from lockflight.policy.audit.rule_edits import json_differences, rule_spec_as_written
 from lockflight.policy.common.digests import canonical_digest
-from lockflight.policy.common.kubectl import approve_command, how_to_approve
+from lockflight.policy.common.kubectl import approve_command, edit_command, how_to_approve
 from lockflight.policy.common.steps import step
 from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
 from lockflight.policy.promotions.gate_input import (
@@ -100,7 +99,7 @@ class RuleStatus:
         if meta.creator is None:
             return [step(StepAction.REPAIR, PLATFORM_TEAM, f"create {rule.kind} {meta.name} again", rule)]
         if self.count.rejected_by:
-            command = f"kubectl -n {meta.namespace} edit {BY_NAME[rule.kind].short} {meta.name}"
+            command = edit_command(rule)
             what = "edit the rejected rule, so that it can be approved"
             return [step(StepAction.REPAIR, PLATFORM_TEAM, what, rule, command=command, kubectl=command)]
         return [

@@ -14,7 +14,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.asked import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_for_next_start, why_not_ready
-from lockflight.policy.approvals.decision_steps import approval_step, confirmation_step
+from lockflight.policy.approvals.decision_steps import acceptance_step, approval_step, confirmation_step
 from lockflight.policy.approvals.pauses import answer_steps, inherited_hold_steps, is_planned_work, unhold_step
 from lockflight.policy.approvals.standing_rejections import standing_rejections
 from lockflight.policy.changes.approval_reasons import steps_to_complete
@@ -40,10 +40,8 @@ from lockflight.policy.history.soak_time import current_interruption
 from lockflight.policy.promotions.progress import is_in_all_clusters
 from lockflight.policy.releases.failed_evidence import failed_evidence
 from lockflight.policy.releases.fixes.undone_text import (
-    accept_command,
     awaiting_acceptance,
     describe_undone,
-    what_it_would_do,
 )
 from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.steps.deadlines import train_missed_by
@@ -117,8 +115,7 @@ def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
 
 
 def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
-    status, name = change.status, change.metadata.name
-    not_ready = why_not_ready(change)
+    status, not_ready = change.status, why_not_ready(change)
     # The end of a hold is an edit, which voids all that was decided meanwhile.
     would_be_void = bool(not_ready and change.spec.hold) or None
 
@@ -153,12 +150,8 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
     losses = awaiting_acceptance(change)
     for request in asked_to_accept(change, release):
         why = f"{'; '.join(map(describe_undone, losses))}; otherwise, the team replaces the release"
-        what, command = (
-            f"decide whether change {name} may {what_it_would_do(losses)}",
-            accept_command(change, losses, request.role),
-        )
-        decision = step(StepAction.ACCEPT_LOSS, request.role, what, change, why=why, command=command)
-        yield asked(decision, request, kubectl=status.how_to_accept_loss, later=would_be_void)
+        decision = acceptance_step(change, losses, request.role)
+        yield asked(decision, request, why=why, kubectl=status.how_to_accept_loss, later=would_be_void)
 
 
 def _why_again(change: ChangeRequest, request: DecisionRequest) -> str | None:

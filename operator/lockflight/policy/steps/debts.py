@@ -30,7 +30,7 @@ from lockflight.policy.steps.destinations import (
     runs_signed_off,
 )
 from lockflight.policy.steps.due_dates import DueDates
-from lockflight.policy.steps.objects import Objects, look_up
+from lockflight.policy.steps.objects import Objects, look_up, release_named
 
 _Passing = Callable[[ReleaseInStack, str, str], Sequence[NextStep]]
 
@@ -52,8 +52,8 @@ class DebtSteps:
         If a higher version runs by now, its steps count instead. If making up would displace a candidate that can go
         live, the step is to wait for that candidate, until the debt is due.
         """
-        release = look_up(self._objects, "Release", change.metadata.namespace, debt.release or change.spec.release)
-        if not isinstance(release, Release) or debt.environment is None:
+        release = release_named(self._objects, change.metadata.namespace, debt.release or change.spec.release)
+        if release is None or debt.environment is None:
             return ()
         if lost_release_digest(change, release.metadata.name, release):
             return ()
@@ -91,8 +91,8 @@ class DebtSteps:
 
     def _can_go_live(self, stack: str, name: str, environment: str) -> bool:
         """Whether the environment neither refuses that release, nor holds it back for what it would undo."""
-        candidate = look_up(self._objects, "Release", stack, name)
-        inputs = self._objects.planned(candidate, environment) if isinstance(candidate, Release) else None
+        candidate = release_named(self._objects, stack, name)
+        inputs = self._objects.planned(candidate, environment) if candidate else None
         if inputs is None or release_refusal(inputs, self._now) is not None:
             return False
         return not any(each.blocks for each in undone_fixes(inputs, self._now))
@@ -102,9 +102,8 @@ class DebtSteps:
         stack = release.metadata.namespace
         environment = look_up(self._objects, "Environment", stack, name)
         targets = environment.targets_of(release.spec.application) if isinstance(environment, Environment) else ()
-        running = (look_up(self._objects, "Release", stack, each.release) for each in targets)
-        releases = (each for each in running if isinstance(each, Release))
-        lowest = min(releases, key=lambda each: version_order(each.spec.version), default=release)
+        running = (release_named(self._objects, stack, each.release) for each in targets)
+        lowest = min(filter(None, running), key=lambda each: version_order(each.spec.version), default=release)
         return lowest if version_order(lowest.spec.version) > version_order(release.spec.version) else None
 
     def _owed_by(self, successor: Release, debt: Debt) -> Sequence[NextStep]:

@@ -6,11 +6,12 @@ A destination is an environment that one of its open changes names, or else the 
 from collections.abc import Iterable
 from datetime import datetime
 
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.pauses import is_past_its_use
 from lockflight.policy.common.steps import under_way
 from lockflight.policy.history.passed_environments import updated_deployment_records
 from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
@@ -18,8 +19,7 @@ from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_
 
 def unused_in(change: ChangeRequest) -> list[str]:
     """The environments in which an open change has yet to be carried out."""
-    phase = change.status.phase
-    if change.spec.cancel is not None or (phase is not None and (phase.ended or phase is ChangePhase.REVIEW)):
+    if is_past_its_use(change):
         return []
     done = {use.environment for use in change.status.used_by if use.finished}
     return [name for name in change.spec.environments if name not in done]

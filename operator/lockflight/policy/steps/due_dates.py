@@ -19,7 +19,7 @@ from lockflight.policy.steps.deadlines import (
     train_to_take,
 )
 from lockflight.policy.steps.destinations import destinations_of, unused_changes
-from lockflight.policy.steps.objects import Objects, environments_of, look_up
+from lockflight.policy.steps.objects import Objects, environments_of, release_named
 
 
 class DueDates:
@@ -54,12 +54,8 @@ class DueDates:
         enters = is_entry or found.action is StepAction.PROMOTE
         resumes_change = found.action is StepAction.UNHOLD and found.object.kind == "ChangeRequest"
         if found.action is StepAction.RAISE_CHANGE:
-            candidate = (
-                look_up(self._objects, "Release", release.metadata.namespace, found.displaces)
-                if found.displaces
-                else None
-            )
-            times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
+            candidate = release_named(self._objects, release.metadata.namespace, found.displaces or "")
+            times.append(self._deadlines_of(candidate)[0].tests if candidate else deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT) or resumes_change:
             times.append(deadlines.approval)
         elif found.action is StepAction.REPAIR and found.instead_of is not None:
@@ -114,13 +110,12 @@ class DueDates:
                 asked = (each.spec.replaces for each in unused)
                 can_ask = not any(each.status.used_by for each in unused)
                 wanted = next(filter(None, asked), None) or (self._place_for(release) if can_ask else None)
-                candidate = look_up(self._objects, "Release", stack, wanted.release) if wanted else None
+                candidate = release_named(self._objects, stack, wanted.release) if wanted else None
                 later = (each.status.train for each in unused if train_missed_by(each, release))
                 ready_at = max((each.start for each in later if each is not None), default=self._now)
                 trains = (
                     train_to_take(each, environments[name], calendar, self._objects.freezes(stack), ready_at)
-                    for each in (candidate, release)
-                    if isinstance(each, Release)
+                    for each in filter(None, (candidate, release))
                 )
                 # A late fix whose candidate has left takes its own train. A fix of what runs is advised to take none.
                 train = next(filter(None, trains), None) if unused or release.spec.based_on is None else None

@@ -15,7 +15,7 @@ from lockflight.policy.changes.approval_reasons import has_outlived_its_schedule
 from lockflight.policy.changes.dead_end_steps import can_become_normal
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import GATES
-from lockflight.policy.gates.assumed_change import with_status
+from lockflight.policy.gates.assumed_change import edited, with_status
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects
 
 
@@ -64,10 +64,9 @@ def with_normal_change(s: PartialInput) -> PartialInput | None:
 
 
 def _with_edit(s: PartialInput, change: ChangeRequest, **fields: object) -> PartialInput:
-    meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
-    edited = change.with_fields(metadata=meta, spec=change.spec.with_fields(**fields))
-    others = tuple(each for each in s.objects.route_changes if each.metadata.uid != meta.uid)
-    return _in_all_clusters(s, lambda each: with_objects(each, changes=(edited,), route_changes=others))
+    changes = (edited(change, **fields),)
+    others = tuple(each for each in s.objects.route_changes if each.metadata.uid != change.metadata.uid)
+    return _in_all_clusters(s, lambda each: with_objects(each, changes=changes, route_changes=others))
 
 
 def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
@@ -75,8 +74,7 @@ def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
     change = s.change
     if change is None or s.objects.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
         return None
-    has_ended = change.status.has_ended
-    if has_ended or change.status.used_by or change.spec.schedule is not None:
+    if change.status.has_ended or change.status.used_by or change.spec.schedule is not None:
         return None
     lasting = tuple(each.with_fields(at=FOREVER) for each in change.status.observed)
     if lasting == change.status.observed:

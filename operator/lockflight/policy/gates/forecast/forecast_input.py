@@ -22,10 +22,10 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.rights import AssumedRights, Signature, UntrustedSignature
 from lockflight.policy.changes.risk import declared_risk
 from lockflight.policy.changes.tickets import required_system
-from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import NamedVerdict, Verdict, passed, waiting
 from lockflight.policy.gates import evaluate_all, gates_where
+from lockflight.policy.gates.assumed_change import assumed_digest
 from lockflight.policy.plans.building import external_steps
 from lockflight.policy.plans.model import Plan, PlannedComponent, PlanProblem, Revision, deployer_user
 from lockflight.policy.promotions.gate_input import (
@@ -239,10 +239,7 @@ def _plan(s: PartialInput, release: Release, environment: str, namespace: str) -
         for each in release.spec.parts(environment)
         if each.name in digests
     )
-    plans = s.change.status.plans if s.change is not None else ()
-    recorded_digest = next((row.digest for row in plans if row.environment == environment), None)
-    digest = recorded_digest or canonical_digest({"environment": environment, "release": release.status.digest or ""})
-    return Plan(namespace, components, digest, steps=external_steps(release))
+    return Plan(namespace, components, assumed_digest(s), steps=external_steps(release))
 
 
 def _admission(environment: Environment) -> AdmissionStatus | None:
@@ -278,12 +275,12 @@ def _ladder(
     )
 
 
-def _unverified(release: Release, effective: EffectiveEnvironment | None) -> dict[str, Signature]:
+def _unverified(release: Release, effective: EffectiveEnvironment) -> dict[str, Signature]:
     """Return all signatures as not verified, because only the operator does that."""
     untrusted = UntrustedSignature(
         "has a signature that only the operator can verify: see gate Evidence of the promotion"
     )
-    return dict.fromkeys(attestations_to_verify(release, effective.spec), untrusted) if effective is not None else {}
+    return dict.fromkeys(attestations_to_verify(release, effective.spec), untrusted)
 
 
 def _as_recorded(change: ChangeRequest, name: str) -> ChangeRequest:

@@ -278,7 +278,7 @@ class _Forecaster:
     def stages(self, release: Release, target: str) -> tuple[PathStage, ...]:
         self._following.append(release.metadata.name)
         stages: dict[str, PathStage] = {}
-        for name in list(_order(self, release, target, self._now)):
+        for name in _order(self, release, target, self._now):
             stages[name], release = _stage(self, release, name, stages, self._now)
         self._following.pop()
         return tuple(stages.values())
@@ -324,8 +324,7 @@ def forecast_return(objects: ReadableStack, release: Release, target: str, now: 
 
 def _waits_to_deploy(promotion: Promotion) -> bool:
     status = promotion.status
-    has_ended = status.has_ended
-    return not has_ended and status.execution is None and promotion.spec.action is not Action.REMOVE
+    return not status.has_ended and status.execution is None and promotion.spec.action is not Action.REMOVE
 
 
 def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
@@ -338,19 +337,18 @@ def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
     return replace(s.request, action=Action.ROLLBACK, change=ChangeRef(name=change.metadata.name))
 
 
-def _order(objects: ReadableStack, release: Release, target: str, now: datetime) -> Iterator[str]:
-    """Yield the environments on the path, ``target`` last. Cycles are followed only once."""
+def _order(objects: ReadableStack, release: Release, target: str, now: datetime) -> list[str]:
+    """Return the environments on the path, ``target`` last. Cycles are followed only once."""
     ordered: list[str] = []
 
     def visit(name: str, visited: frozenset[str]) -> None:
         for before in _before(objects, release, name, now):
             if before not in visited and before not in ordered and before in objects.effective_environments:
                 visit(before, visited | {before})
-        if name not in ordered:
-            ordered.append(name)
+        ordered.append(name)
 
     visit(target, frozenset({target}))
-    yield from ordered
+    return ordered
 
 
 def _before(objects: ReadableStack, release: Release, name: str, now: datetime) -> Sequence[str]:
@@ -380,11 +378,11 @@ def _stage(
     reached = _reached(effective, _before(objects, release, name, now), stages, now)
     if reached is None or reached.year not in YEARS:
         return PathStage(name, tier), release
-    open_, takes = objects.open_promotion(release.metadata.name, name), expected_duration(s)
+    open_ = objects.open_promotion(release.metadata.name, name)
     pause = pause_ends_at(open_) if open_ is not None else None
     reached = max(reached, pause) if pause is not None else reached
     if open_ is not None and open_.status.execution is not None and not is_between_clusters(open_):
-        return _running_stage(s, name, tier, open_, takes, now, release)
+        return _running_stage(s, tier, open_, release, now)
     return _coming_stage(objects, forecast_input, release, open_, reached, now)
 
 
@@ -442,17 +440,11 @@ def _reached(
     return None if len(ended) < len(ends) else max(ended, default=now)
 
 
-def _running_stage(  # noqa: PLR0913
-    s: PartialInput,
-    name: str,
-    tier: str,
-    promotion: Promotion,
-    takes: ExpectedDuration,
-    now: datetime,
-    release: Release,
+def _running_stage(
+    s: PartialInput, tier: str, promotion: Promotion, release: Release, now: datetime
 ) -> tuple[PathStage, Release]:
     """Return the leg of a promotion that has started: only verification and sign-offs are left."""
-    status = promotion.status
+    status, name, takes = promotion.status, s.request.environment, expected_duration(s)
     current = promotion_in(s.environment, promotion) if s.environment is not None else promotion
     started_at = current.status.execution.started_at if current.status.execution else now
     end = max(now, started_at + takes.duration) if status.is_executing else now

@@ -51,9 +51,7 @@ _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
 
 def environments_to_plan(effective_environments: Mapping[str, EffectiveEnvironment]) -> tuple[str, ...]:
     """Return the environments to plan for: the first one and the strictest one represent all others."""
-    names = sorted(
-        _later_environments(effective_environments), key=lambda name: effective_environments[name].spec.tier.rank
-    )
+    names = _later_environments(effective_environments)
     return tuple(dict.fromkeys((names[0], names[-1]))) if names else ()
 
 
@@ -74,9 +72,7 @@ def find_obstacles(
     strictest = list(plans.values())[-1] if plans else None
     if isinstance(strictest, PlanProblem) and strictest.reason == reasons.NO_OVERLAY:
         strictest = None
-    for name in sorted(
-        _later_environments(effective_environments), key=lambda name: effective_environments[name].spec.tier.rank
-    ):
+    for name in _later_environments(effective_environments):
         if name in passed or name not in environments:
             continue
         plan = missing_overlay(release, name) or plans.get(name, strictest)
@@ -104,10 +100,10 @@ def promotable_reason(obstacles: Sequence[Obstacle], plans: Mapping[str, Plan | 
     return reasons.CHART_UNUSABLE if failed and all(failed) else reasons.OBSTACLES_FOUND
 
 
-def _later_environments(effective_environments: Mapping[str, EffectiveEnvironment]) -> Iterator[str]:
-    for name, each in effective_environments.items():
-        if each.spec.tier is not Tier.LOCAL and not each.spec.retired:
-            yield name
+def _later_environments(effective_environments: Mapping[str, EffectiveEnvironment]) -> list[str]:
+    """The shared environments that take releases, the lowest tier first."""
+    tiers = {name: each.spec.tier for name, each in effective_environments.items() if not each.spec.retired}
+    return sorted((name for name in tiers if tiers[name] is not Tier.LOCAL), key=lambda name: tiers[name].rank)
 
 
 def provenance_obstacles(s: PartialInput, now: datetime) -> tuple[Obstacle, ...]:
@@ -124,8 +120,7 @@ def input_ahead(
     release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan | PlanProblem | None
 ) -> GateInput:
     """Return the input of the gates for a promotion that does not exist yet."""
-    meta = release.metadata
-    request = Request(stack=meta.namespace, release=meta.name, environment=environment.metadata.name)
+    request = Request.ahead(release, environment.metadata.name)
     return GateInput(request, release, environment, effective, observed=Observed(plan=plan))
 
 

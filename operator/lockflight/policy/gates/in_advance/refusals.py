@@ -30,7 +30,7 @@ from lockflight.policy.gates import evaluate, evaluate_one, gates_where
 from lockflight.policy.gates.change_control import not_covered
 from lockflight.policy.gates.gate import Cause
 from lockflight.policy.gates.in_advance.obstacles import input_ahead
-from lockflight.policy.gates.plan_problems import denied_by, step_to_resolve
+from lockflight.policy.gates.plan_problems import denied_by
 from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values.merging import missing_overlay
@@ -114,12 +114,6 @@ def rejection_ahead(s: GateInput) -> Verdict | None:
     return standing and replace(standing, message=with_ways_on(standing))
 
 
-def step_without_digest(release: Release, environment: str) -> NextStep:
-    """Return the step that a promotion would ask for while the charts of its release are not resolved."""
-    request = Request(stack=release.metadata.namespace, release=release.metadata.name, environment=environment)
-    return step_to_resolve(request, release)
-
-
 def content_refusal(
     release: Release, environment: Environment, effective: EffectiveEnvironment, now: datetime
 ) -> NamedVerdict | None:
@@ -135,8 +129,7 @@ def change_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     if (cover := back_out(s, now)) is not None:
         # Whether it covers the way back, only Helm's storage tells. Whether it still may, the change does.
         until = back_out_until(s.change, TargetPromotions.of(s.objects.other_promotions).rollbacks)
-        has_ended = s.change.status.has_ended
-        if until is not None and now < until and not has_ended:
+        if until is not None and now < until and not s.change.status.has_ended:
             return None
         if s.change.spec.release != s.request.release or s.request.action is Action.REMOVE:
             return NamedVerdict(reasons.CHANGE_CONTROL, not_covered(s, cover))
@@ -182,7 +175,7 @@ def _without_overlay(release: Release, effective: EffectiveEnvironment) -> Named
     missing = missing_overlay(release, effective.name)
     if missing is None:
         return None
-    request = Request(stack=release.metadata.namespace, release=release.metadata.name, environment=effective.name)
+    request = Request.ahead(release, effective.name)
     return NamedVerdict(reasons.BINDING, denied_by(missing, request, release.spec.application))
 
 
