@@ -8,13 +8,12 @@ approvals, and ``pattern`` the verdict on whether a standard change fits its pre
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from functools import cache
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.ballots import MAX_MESSAGE, MissingStatement
 from lockflight.api.change_records import ReviewOutcome
-from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, Use
+from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeRequest, Use
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -29,10 +28,7 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.changes.activities import activity_in_progress
 from lockflight.policy.changes.covered_rollback import back_out_until, has_anything_to_cover, uses_with_setbacks
 from lockflight.policy.changes.debts import describe_debt, open_debts
-from lockflight.policy.changes.emergency_debts import (
-    next_due_date,
-    overdue_debts,
-)
+from lockflight.policy.changes.emergency_debts import next_due_date, overdue_debts
 from lockflight.policy.changes.outcome import outcome_of_uses
 from lockflight.policy.changes.risk import security_impact_advice
 from lockflight.policy.changes.rollback_strategies import (
@@ -52,83 +48,16 @@ _FAILURES: Final[Mapping[Phase | None, str]] = {
     Phase.ABORTED: "was aborted",
 }
 
-TRANSITIONS: Final[Mapping[ChangePhase, frozenset[ChangePhase]]] = {
-    ChangePhase.NEW: frozenset(
-        {ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD, ChangePhase.EXPIRED, ChangePhase.CANCELED}
-    ),
-    ChangePhase.ASSESS: frozenset(
-        {
-            ChangePhase.NEW,
-            ChangePhase.AUTHORIZE,
-            ChangePhase.ON_HOLD,
-            ChangePhase.EXPIRED,
-            ChangePhase.CANCELED,
-            ChangePhase.REJECTED,
-        }
-    ),
-    ChangePhase.AUTHORIZE: frozenset(
-        {
-            ChangePhase.NEW,
-            ChangePhase.ASSESS,
-            ChangePhase.SCHEDULED,
-            ChangePhase.ON_HOLD,
-            ChangePhase.EXPIRED,
-            ChangePhase.CANCELED,
-            ChangePhase.REJECTED,
-        }
-    ),
-    ChangePhase.SCHEDULED: frozenset(
-        {
-            ChangePhase.NEW,
-            ChangePhase.ASSESS,
-            ChangePhase.AUTHORIZE,
-            ChangePhase.IMPLEMENT,
-            ChangePhase.ON_HOLD,
-            ChangePhase.EXPIRED,
-            ChangePhase.CANCELED,
-            ChangePhase.REJECTED,
-        }
-    ),
-    ChangePhase.ON_HOLD: frozenset(
-        {
-            ChangePhase.NEW,
-            ChangePhase.ASSESS,
-            ChangePhase.AUTHORIZE,
-            ChangePhase.SCHEDULED,
-            ChangePhase.EXPIRED,
-            ChangePhase.CANCELED,
-            ChangePhase.REJECTED,
-        }
-    ),
-    ChangePhase.EXPIRED: frozenset({ChangePhase.NEW}),
-    ChangePhase.IMPLEMENT: frozenset({ChangePhase.REVIEW}),
-    ChangePhase.REVIEW: frozenset({ChangePhase.IMPLEMENT, ChangePhase.CLOSED}),
-    ChangePhase.CLOSED: frozenset(),
-    ChangePhase.REJECTED: frozenset(),
-    ChangePhase.CANCELED: frozenset(),
-}
-"""The allowed transitions. After its first use, a change can only be reviewed and closed. An expired change can start
-again with a new schedule. Rejected, Canceled, and Closed are final."""
 
-INITIAL_PHASES: Final = (ChangePhase.NEW, ChangePhase.REVIEW)
-"""A change starts in New; the record of an unauthorized change starts in Review."""
-
-
-@cache
 def reachable_phases(phase: ChangePhase | None) -> frozenset[ChangePhase]:
-    """Return all phases that can follow, directly or not, and the phase itself: one pass may take several steps."""
-    reachable: set[ChangePhase] = set(INITIAL_PHASES) if phase is None else {phase}
-    pending = list(reachable)
-    while pending:
-        new = TRANSITIONS[pending.pop()] - reachable
-        reachable |= new
-        pending += new
-    return frozenset(reachable)
+    """Return all phases that can follow, and the phase itself. One pass may take several steps.
 
-
-def transition_is_allowed(before: ChangePhase | None, after: ChangePhase) -> bool:
-    """Return whether a change may go from phase ``before`` (None: a new change) to ``after``."""
-    return after in reachable_phases(before)
+    After its first use, a change can only be reviewed and closed. An expired change can start again with a new
+    schedule. Rejected, Canceled, and Closed are final.
+    """
+    if phase in ENDED:
+        return frozenset({phase})
+    return frozenset((*BEGUN, ChangePhase.CLOSED) if phase in BEGUN else ChangePhase)
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,86 +75,67 @@ class ChangeState:
     """How it went, when it is closed."""
 
 
-def change_state(  # noqa: PLR0913
-    change: ChangeRequest,
-    count: Count,
-    release: Release | None,
-    promotions: Sequence[Promotion],
-    problems: Sequence[str],
-    now: datetime,
-    pattern: Verdict | None,
-    emergency: Verdict | None,
-    *,
-    production: bool,
-    zone_name: str | None,
-    persons: Persons,
-    reversals: Sequence[Reversal],
-    replaced: str | None,
-) -> ChangeState:
-    """Return the state of a change.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Circumstances:
+    """What the state of a change depends on, besides the change itself."""
 
-    - ``promotions`` are those that used it, and ``problems`` say why it has no plan.
-    - ``pattern`` is the verdict on a standard change, and ``emergency`` that on an emergency; None for other types.
-    - ``production`` says whether it applies to tier Production. ``zone_name`` is for messages; None means UTC.
-    - ``reversals`` say for each target which rollback plans are possible.
-    - ``replaced`` is the message that a late fix has taken its release's place on the train, if one has.
-    """
+    count: Count
+    release: Release | None
+    promotions: Sequence[Promotion]
+    """Those that used it."""
+    problems: Sequence[str]
+    """Why it has no plan."""
+    now: datetime
+    pattern: Verdict | None
+    """The verdict on a standard change; None for other types."""
+    emergency: Verdict | None
+    """The verdict on an emergency; None for other types."""
+    production: bool
+    """Whether it applies to tier Production."""
+    zone_name: str | None
+    """For messages; None means UTC."""
+    persons: Persons
+    reversals: Sequence[Reversal]
+    """For each target, which rollback plans are possible."""
+    replaced: str | None
+    """The message that a late fix has taken its release's place on the train, if one has."""
+
+
+def change_state(change: ChangeRequest, facts: Circumstances) -> ChangeState:
+    """Return the state of a change."""
+    before, pattern, count = change.status.phase, facts.pattern, facts.count
+    if before in ENDED:
+        return _ended(change, before)
     if pattern is not None and pattern.open:
         # The pattern is approved already, so the change needs no approvals of its own.
         waits = bool(count.unmet)
         count = replace(
             count, complete=not (count.rejected_by or waits), lacks_only_conditions=waits, until=pattern.retry_at
         )
-    before = change.status.phase
-    if before in ENDED:
-        return _ended(change, before)
-    after = _current(
-        change,
-        count,
-        release,
-        promotions,
-        problems,
-        now,
-        pattern,
-        emergency,
-        statements=tuple(_missing_in_spec(change, reversals, production=production)),
-        zone_name=zone_name,
-        persons=persons,
-    )
-    if replaced is not None and not change.status.used_by and not after.phase.ended:
-        after = ChangeState(ChangePhase.CANCELED, reasons.CANDIDATE_REPLACED, f"canceled: {replaced}", approved=False)
-    if transition_is_allowed(before, after.phase):
+    after = _current(change, replace(facts, count=count))
+    if facts.replaced is not None and not change.status.used_by and not after.phase.ended:
+        message = f"canceled: {facts.replaced}"
+        after = ChangeState(ChangePhase.CANCELED, reasons.CANDIDATE_REPLACED, message, approved=False)
+    if after.phase in reachable_phases(before):
         return after
     # Only possible if somebody else has written the status.
     message = f"a change in phase {before} cannot become {after.phase}: create another change"
     return ChangeState(before or ChangePhase.NEW, reasons.INVALID_TRANSITION, message)
 
 
-def _current(  # noqa: PLR0913
-    change: ChangeRequest,
-    count: Count,
-    release: Release | None,
-    promotions: Sequence[Promotion],
-    problems: Sequence[str],
-    now: datetime,
-    pattern: Verdict | None,
-    emergency: Verdict | None,
-    *,
-    statements: Sequence[tuple[str, MissingStatement]],
-    zone_name: str | None,
-    persons: Persons,
-) -> ChangeState:
+def _current(change: ChangeRequest, facts: Circumstances) -> ChangeState:
     """Return the state that follows from the current facts, whatever the previous phase."""
+    count, now = facts.count, facts.now
     if change.spec.unauthorized is not None:
-        return _in_review(change, release, None, "changed without permission", now, persons)
+        return _in_review(change, facts, "changed without permission")
     if change.status.used_by:
-        return _used(change, count, release, promotions, now, zone_name, persons)
-    if change.spec.activity is not None and change.status.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
-        return _activity(change, count, now, zone_name, persons)
+        return _used(change, facts)
+    if change.spec.activity is not None and change.status.phase in BEGUN:
+        return _activity(change, facts)
     ended = _ended_unused(change, count, now)
     if ended is not None:
         return ended
-    current = _incomplete(change, count, problems, pattern, emergency, statements=statements, persons=persons) or (
+    current = _incomplete(change, facts) or (
         _approved(change, count, now) if count.complete else _awaiting_approval(change, count)
     )
     hold = change.spec.hold
@@ -281,24 +191,16 @@ def _why_it_could_not_start(change: ChangeRequest) -> str:
     return f", because of {last_gate.message}"
 
 
-def _incomplete(  # noqa: PLR0913
-    change: ChangeRequest,
-    count: Count,
-    problems: Sequence[str],
-    pattern: Verdict | None,
-    emergency: Verdict | None,
-    *,
-    statements: Sequence[tuple[str, MissingStatement]],
-    persons: Persons,
-) -> ChangeState | None:
+def _incomplete(change: ChangeRequest, facts: Circumstances) -> ChangeState | None:
     """Return the state if something is missing before people can approve the change.
 
     Its message names all that is missing. The submission comes last, because every edit voids it.
     """
-    meta, unfit = change.metadata, _unfit(change, count, problems, pattern, emergency)
+    meta, unfit = change.metadata, _unfit(change, facts)
+    statements = _missing_in_spec(change, facts.reversals, production=facts.production)
     lacks = [unfit] if unfit else []
-    lacks += (ChangeState(ChangePhase.ASSESS, reason, each.message, count.until) for reason, each in statements)
-    if lacks_submission(change, persons):
+    lacks += (ChangeState(ChangePhase.ASSESS, reason, each.message, facts.count.until) for reason, each in statements)
+    if lacks_submission(change, facts.persons):
         message = (
             f"{meta.creator}, which created this change, may be a program: {'once it is complete, ' if lacks else ''}"
             "a person has to submit it"
@@ -310,13 +212,12 @@ def _incomplete(  # noqa: PLR0913
     return replace(lacks[0], phase=phase, message="; ".join(each.message for each in lacks))
 
 
-def _unfit(
-    change: ChangeRequest, count: Count, problems: Sequence[str], pattern: Verdict | None, emergency: Verdict | None
-) -> ChangeState | None:
+def _unfit(change: ChangeRequest, facts: Circumstances) -> ChangeState | None:
     """Return the state if the change has no plan, or if its environments do not accept it."""
     spec, status, names = change.spec, change.status, ", ".join(change.spec.environments)
-    if problems:
-        return ChangeState(ChangePhase.ASSESS, reasons.NO_PLAN, "; ".join(problems))
+    pattern, emergency = facts.pattern, facts.emergency
+    if facts.problems:
+        return ChangeState(ChangePhase.ASSESS, reasons.NO_PLAN, "; ".join(facts.problems))
     if status.plan_digest is None:
         return ChangeState(ChangePhase.NEW, reasons.NO_PLAN, "the operator is planning the change")
     if pattern is not None and not pattern.open:
@@ -326,7 +227,7 @@ def _unfit(
     if pattern is None and emergency is None and spec.type is not ChangeType.NORMAL:
         message = f"spec.type is {spec.type}, but {names} only accepts Normal: create a normal change"
         return ChangeState(ChangePhase.ASSESS, reasons.CHANGE_TYPE_NOT_ALLOWED, message)
-    if pattern is None and not count.needs:
+    if pattern is None and not facts.count.needs:
         message = f"{names} requires no approved change, so this one is not needed: cancel it"
         return ChangeState(ChangePhase.ASSESS, reasons.NO_APPROVAL_RULE, message)
     return None
@@ -410,20 +311,13 @@ def _conditions(change: ChangeRequest, count: Count) -> str:
     return f" under the condition: {'; '.join(dict.fromkeys(texts))}" if texts else ""
 
 
-def _used(  # noqa: PLR0913
-    change: ChangeRequest,
-    count: Count,
-    release: Release | None,
-    promotions: Sequence[Promotion],
-    now: datetime,
-    zone_name: str | None,
-    persons: Persons,
-) -> ChangeState:
+def _used(change: ChangeRequest, facts: Circumstances) -> ChangeState:
     """Return the state of a change that was used: Implement, Review, or Closed.
 
     It stays in Implement while it may still be carried out somewhere, or a promotion delays its review. Then it waits
     for that review, except for a standard change that has succeeded.
     """
+    count, promotions, now = facts.count, facts.promotions, facts.now
     uses = uses_with_setbacks(change, promotions)
     until = back_out_until(change, {use.promotion_uid for use in uses if use.rollback})
     remaining = _remaining(change)
@@ -434,9 +328,7 @@ def _used(  # noqa: PLR0913
     # A change that lacks approvals for its remaining environments waits for them only while it covers a rollback.
     continues = bool(remaining) and not is_spent and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
-        return _in_implementation(
-            change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
-        )
+        return _in_implementation(change, facts, until, continues=continues)
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
     # A standard change is not closed earlier, because that would end the time in which it covers a rollback.
     if is_over and needs_no_review(change, uses):
@@ -444,9 +336,9 @@ def _used(  # noqa: PLR0913
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
     outcome = _describe_outcome(setbacks, remaining)
     covers_until = None if is_over else until
-    cover = _describe_cover(covers_until, zone_name) if has_anything_to_cover(change, uses) else ""
+    cover = _describe_cover(covers_until, facts.zone_name) if has_anything_to_cover(change, uses) else ""
     cover = f"; {_ONLY_DEBTS}" if change.debts_only else cover
-    state = _in_review(change, release, covers_until, outcome + cover, now, persons)
+    state = _in_review(change, facts, outcome + cover, covers_until)
     if state.phase is ChangePhase.REVIEW and remaining and not count.complete:
         # Gates and pipelines would take Approved=True as permission for the remaining environments.
         return replace(state, approved=None)
@@ -481,14 +373,9 @@ def _delays_review(promotion: Promotion) -> bool:
 
 
 def _in_implementation(
-    change: ChangeRequest,
-    count: Count,
-    remaining: str,
-    until: datetime | None,
-    now: datetime,
-    *,
-    continues: bool,
+    change: ChangeRequest, facts: Circumstances, until: datetime | None, *, continues: bool
 ) -> ChangeState:
+    count, now, remaining = facts.count, facts.now, _describe_remaining(_remaining(change), facts.promotions)
     message = "in implementation"
     if remaining:
         prefix = f"on hold ({change.spec.hold.reason}); " if change.spec.hold and continues else ""
@@ -555,36 +442,26 @@ def _doubts(change: ChangeRequest, uses: Sequence[Use]) -> Iterator[str]:
         yield from (f"an attempt did not succeed in {name}" for name in attempted if name in finished)
 
 
-def _activity(
-    change: ChangeRequest, count: Count, now: datetime, zone_name: str | None, persons: Persons
-) -> ChangeState:
+def _activity(change: ChangeRequest, facts: Circumstances) -> ChangeState:
     """Return the state of an activity that may have begun. The condition Authorized says whether it may go on."""
-    schedule, rejected_by = change.spec.schedule, count.rejected_by
-    if schedule is None or not activity_in_progress(change, now):
+    schedule, count, rejected_by = change.spec.schedule, facts.count, facts.count.rejected_by
+    if schedule is None or not activity_in_progress(change, facts.now):
         outcome = _ONLY_DEBTS if change.debts_only else "the time for this activity is over"
-        return _in_review(change, None, None, outcome, now, persons)
+        return _in_review(change, replace(facts, release=None), outcome)
     problem = f"rejected by {rejected_by}" if rejected_by else None if count.complete else f"needs {count.missing}"
-    until = local_or_utc(schedule.end, zone_name)
+    until = local_or_utc(schedule.end, facts.zone_name)
     message = f"{problem}: stop the activity" if problem else f"in implementation until {until}"
     approved = False if rejected_by else True if count.complete else None
     return ChangeState(ChangePhase.IMPLEMENT, reasons.IN_IMPLEMENTATION, message, schedule.end, approved=approved)
 
 
-def _in_review(
-    change: ChangeRequest,
-    release: Release | None,
-    until: datetime | None,
-    outcome: str,
-    now: datetime,
-    persons: Persons,
-) -> ChangeState:
+def _in_review(change: ChangeRequest, facts: Circumstances, outcome: str, until: datetime | None = None) -> ChangeState:
     """Return Closed once people have reviewed the change and no debts are left, and Review until then."""
     # The right to review was checked when the review was written. Losing it later does not void the review.
-    counted, ignored = reviews(change, release).evaluate_entries(AssumedRights(persons=persons))
-    review, approved = (counted[-1] if counted else None), change.spec.unauthorized is None
+    counted, ignored = reviews(change, facts.release).evaluate_entries(AssumedRights(persons=facts.persons))
+    review, approved, now = (counted[-1] if counted else None), change.spec.unauthorized is None, facts.now
     owed = ", ".join(describe_debt(row, now) for row in open_debts(change) if review or row.gate != REVIEW)
-    times = [t for t in (until, next_due_date(change, now)) if t is not None]
-    until = min(times, default=None)
+    until = min(filter(None, (until, next_due_date(change, now))), default=None)
     if review is not None and owed:
         message = f"reviewed by {review.by} ({review.role}) as {review.outcome}; still to settle: {owed}"
         if overdue_debts(change, now):

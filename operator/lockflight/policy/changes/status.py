@@ -60,7 +60,7 @@ from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_
 from lockflight.policy.changes.covered_rollback import uses_with_setbacks
 from lockflight.policy.changes.emergency import check_emergency, emergency_terms_of
 from lockflight.policy.changes.emergency_debts import Ratification, owes_ratification
-from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements
+from lockflight.policy.changes.lifecycle import ChangeState, Circumstances, change_state, missing_statements
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact, reviewing_role
 from lockflight.policy.changes.risk import declared_risk, effective_risk, highest_risk
@@ -68,7 +68,7 @@ from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.common.digests import change_base
 from lockflight.policy.common.kubectl import append_command, how_to_approve
 from lockflight.policy.common.verdicts import Verdict
-from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import DEPLOYED_PHASES, EffectiveEnvironment
 from lockflight.policy.releases.routes.hotfix import hotfix_approvals
 from lockflight.policy.releases.routes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.releases.services import service_of
@@ -134,22 +134,23 @@ def change_status(  # noqa: PLR0913
     change = _with_delegations_checked(change, ballot_of(change), rights.persons)
     ballot = ballot_of(change)
     count = ballot.count(rights, now)
-    production = _includes_production(change, effective_environments)
-    verdict = change_state(
-        change,
-        count,
-        release,
-        promotions,
-        problems,
-        now,
-        pattern,
-        check_emergency(change, effective_environments, now),
+    own = _environments_of(change, effective_environments)
+    production = any(each.spec.tier is Tier.PRODUCTION for each in own)
+    facts = Circumstances(
+        count=count,
+        release=release,
+        promotions=promotions,
+        problems=problems,
+        now=now,
+        pattern=pattern,
+        emergency=check_emergency(change, effective_environments, now),
         persons=rights.persons,
         production=production,
         zone_name=next((calendar.spec.time_zone for calendar in calendars), None),
         reversals=reversals,
         replaced=replaced,
     )
+    verdict = change_state(change, facts)
     # If the application was removed since the change was raised, cancel the change, unless it was used and needs a
     # review.
     if not (verdict.phase.ended or used_by) and (left := _why_service_is_gone(change, release, effective_environments)):
@@ -176,7 +177,7 @@ def change_status(  # noqa: PLR0913
     may_go_on = may_start or verdict.phase is ChangePhase.IMPLEMENT
     unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
     can_lapse = may_start and change.status.plan_digest is not None
-    in_use = verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+    in_use = verdict.phase in BEGUN
     # The requester is only asked for missing statements until the change is used.
     is_open = not verdict.phase.ended and not in_use
     statements = (
@@ -199,7 +200,7 @@ def change_status(  # noqa: PLR0913
             subject=change_subject(change),
             observed_reviews=first_seen(change.status.review, change.status.observed_reviews, now),
             risk=risk if _is_risk_known(change, effective_environments) else None,
-            plan_digest_demanded=_plan_digest_is_required(change, effective_environments, risk.effective),
+            plan_digest_demanded=production and risk.effective is RiskLevel.HIGH,
             how_to_approve=how_to_approve(change, missing[0].role, change.status.plan_digest) if missing else None,
             required_approvals=required,
             missing_approvals=missing,
@@ -207,7 +208,7 @@ def change_status(  # noqa: PLR0913
             unmet_conditions=unmet or None,
             approval_conditions=conditions_on_record(change, count.conditions, confirmations_can_lapse=can_lapse)
             or None,
-            how_to_review=_how_to_review(change, effective_environments) if verdict.reason in _NEEDS_REVIEW else None,
+            how_to_review=_how_to_review(change, own) if verdict.reason in _NEEDS_REVIEW else None,
             how_to_submit=_how_to_submit(change, rights.persons) if may_start else None,
             how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
             counted_approvals=count.counted if _is_planned_activity(change) else change.status.counted_approvals,
@@ -244,15 +245,13 @@ def _how_to_submit(change: ChangeRequest, persons: Persons) -> str | None:
     return append_command(change, "submissions", entry) if unanswered or lacks_submission(change, persons) else None
 
 
-def _how_to_review(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> str:
-    known = (effective_environments[name] for name in change.spec.environments if name in effective_environments)
-    role, outcome = reviewing_role(known) or "ROLE", actual_outcome(change)
+def _how_to_review(change: ChangeRequest, environments: Iterable[EffectiveEnvironment]) -> str:
+    role, outcome = reviewing_role(environments) or "ROLE", actual_outcome(change)
     return how_to_review(change, role, outcome, with_security_impact=owes_security_impact(change))
 
 
-def _includes_production(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> bool:
-    known = (effective_environments[name] for name in change.spec.environments if name in effective_environments)
-    return any(each.spec.tier is Tier.PRODUCTION for each in known)
+def _environments_of(change: ChangeRequest, known: Mapping[str, EffectiveEnvironment]) -> list[EffectiveEnvironment]:
+    return [known[name] for name in change.spec.environments if name in known]
 
 
 def _is_risk_known(change: ChangeRequest, environments: Iterable[str]) -> bool:
@@ -486,11 +485,7 @@ def required_approvals(
         return merge_role_counts(
             [*(rule.approvals for rule in emergency_terms_of(change, effective_environments)), *overrides]
         )
-    controls = (
-        effective_environments[name].spec.change_control
-        for name in change.spec.environments
-        if name in effective_environments
-    )
+    controls = (each.spec.change_control for each in _environments_of(change, effective_environments))
     route_needs = hotfix_approvals(change, calendars) or replacement_approvals(change, effective_environments.values())
     return merge_role_counts(
         [*(normal_change_approvals(c.normal, risk) for c in controls if c and c.normal), *overrides, route_needs]
@@ -547,16 +542,6 @@ def _risk(change: ChangeRequest) -> ChangeRisk:
     )
 
 
-def _plan_digest_is_required(
-    change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment], risk: RiskLevel
-) -> bool:
-    """Return whether approvals must include the plan digest, as for high risks in production."""
-    tiers = [
-        effective_environments[name].spec.tier for name in change.spec.environments if name in effective_environments
-    ]
-    return risk is RiskLevel.HIGH and Tier.PRODUCTION in tiers
-
-
 def _base_changed_condition(change: ChangeRequest, count: Count, base: str, now: datetime) -> list[Condition]:
     """Return the condition BaseChanged, which says whether what runs (``base``) has changed since an approval."""
     approved = {index for index, entry in enumerate(change.status.approvals) if entry.decision == "Approved"}
@@ -590,6 +575,6 @@ def _kstatus(phase: ChangePhase, message: str, generation: int, now: datetime) -
 
 def current_uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
     """The uses of the change. Those whose promotion has succeeded are finished, even if status does not say so yet."""
-    succeeded = {p.metadata.uid for p in promotions if p.status.phase in (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)}
+    succeeded = {p.metadata.uid for p in promotions if p.status.phase in DEPLOYED_PHASES}
     uses = uses_with_setbacks(change, promotions)
     return tuple(use.with_fields(finished=True) if use.promotion_uid in succeeded else use for use in uses)

@@ -11,7 +11,7 @@ from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from lockflight.policy.changes import activities
-from lockflight.policy.changes.lifecycle import change_state, reachable_phases
+from lockflight.policy.changes.lifecycle import Circumstances, change_state, reachable_phases
 from lockflight.policy.changes.schedule_conflicts import schedule_conflicts
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict, passed, waiting
@@ -105,13 +105,12 @@ def lived(before: ChangePhase, made: ChangeRequest) -> ChangePhase:
     made = made.model_copy(update={"status": made.status.model_copy(update={"phase": before})})
     digest, cab = made.status.plan_digest, (RoleCount(role="cab", count=2),)
     found = change_approvals(made, cab, (), release=None, plan_digest=digest).count(ASSUMED_RIGHTS, NOW)
-    return change_state(
-        made,
-        found,
-        None,
-        (),
-        (),
-        NOW,
+    facts = Circumstances(
+        count=found,
+        release=None,
+        promotions=(),
+        problems=(),
+        now=NOW,
         pattern=None,
         emergency=None,
         production=False,
@@ -119,7 +118,8 @@ def lived(before: ChangePhase, made: ChangeRequest) -> ChangePhase:
         persons=BUILT_IN,
         reversals=(),
         replaced=None,
-    ).phase
+    )
+    return change_state(made, facts).phase
 
 
 def test_an_activity_never_takes_an_illegal_transition() -> None:
