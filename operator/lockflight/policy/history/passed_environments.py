@@ -7,7 +7,7 @@ counting if a sign-off is withdrawn or rejected, or if required evidence fails.
 The ``check_`` functions give the gates their verdicts, and ``updated_deployment_records`` computes the proofs.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -26,6 +26,7 @@ from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.approvals.separation_of_duties import is_among, is_certainly
 from lockflight.policy.changes.owed_checks import emergency_owing_checks, step_to_check, with_checks
 from lockflight.policy.common.gate_steps import new_version
+from lockflight.policy.common.reachable import reachable
 from lockflight.policy.common.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.history.history import History
 from lockflight.policy.history.soak_time import with_soak
@@ -146,13 +147,11 @@ def withdrawn_results(
 
     ``rows`` are the valid proofs by environment. Sign-offs are not checked in the environments in ``exempt``.
     """
-    visited: set[str] = set()
-    remaining = list(start)
-    while remaining:
-        name = remaining.pop(0)
-        if name in visited:
-            continue
-        visited.add(name)
+
+    def before(name: str) -> Sequence[str]:
+        return effective_environments[name].promotes_from if name in effective_environments else ()
+
+    for name in reachable(start, before):
         row, environment = rows.get(name), effective_environments.get(name)
         if row is not None and row.withdrawn and name not in exempt:
             yield name, f"the sign-off of {release.metadata.name} in {name} was withdrawn: {row.withdrawn}"
@@ -165,7 +164,6 @@ def withdrawn_results(
         )
         if reason is not None:
             yield name, f"{release.metadata.name} no longer meets the entry rules of {name}: {reason}"
-        remaining += environment.promotes_from if environment is not None else ()
 
 
 def _evidence_entries(release: Release, kind: str) -> Sequence[EvidenceWord]:
@@ -220,24 +218,32 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     any_of_them = inputs.effective.spec.require is Require.ANY and bool(direct)
 
     def may_skip(environment: EffectiveEnvironment) -> bool:
+        if environment.spec.tier is Tier.LOCAL:
+            return False
         if is_production:
             return is_proven_here and find_deployment_record(inputs, environment.name) is None
         return route.shorter_path is not None and environment.spec.tier not in route.shorter_path.tiers
 
-    names: list[str] = []
-    skipped: list[str] = []
-    remaining = list(direct)
+    path = with_skipped(inputs, UpstreamPath(direct), may_skip)
+    return UpstreamPath(path.names, any_of_them and not path.skipped, path.skipped, is_proven_here)
+
+
+def with_skipped(
+    inputs: GateInput, path: UpstreamPath, may_skip: Callable[[EffectiveEnvironment], bool]
+) -> UpstreamPath:
+    """The path on which each environment that may be skipped is replaced with those before it."""
+    names, skipped, remaining = list[str](), list(path.skipped), list(path.names)
     while remaining:
         name = remaining.pop(0)
         environment = inputs.objects.upstream.get(name)
         if name in names or name in skipped:
             continue
-        if environment is None or environment.spec.tier is Tier.LOCAL or not may_skip(environment):
-            names.append(name)
-        else:
+        if environment is not None and may_skip(environment):
             skipped.append(name)
             remaining += environment.promotes_from
-    return UpstreamPath(tuple(names), any_of_them and not skipped, tuple(skipped), is_proven_here)
+        else:
+            names.append(name)
+    return replace(path, names=tuple(names), skipped=tuple(skipped))
 
 
 def passed_environments(inputs: GateInput, path: UpstreamPath) -> Mapping[str, DeploymentRecord]:

@@ -12,6 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.common.reachable import reachable
 from lockflight.policy.promotions.progress import is_in_all_clusters
 from lockflight.policy.releases.groups import has_opened
 from lockflight.policy.releases.related_applications import accepts
@@ -47,13 +48,7 @@ def ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> list[GoingBack]
 
 def all_ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> set[GoingBack]:
     """Return ``one`` and all that it needs first, also through others. Sorting by their number orders the rollbacks."""
-    found, pending = {one}, [one]
-    while pending:
-        last = pending.pop()
-        new = [each for each in everything if each not in found and last.needs_first(each)]
-        found.update(new)
-        pending += new
-    return found
+    return set(reachable([one], lambda last: filter(last.needs_first, everything)))
 
 
 def is_moving(rollback: Promotion, now: datetime) -> bool:

@@ -52,6 +52,13 @@ def _hash(text: str) -> str:
     return canonical_digest(text)[-12:]
 
 
+def built_on(release: Release | None) -> tuple[str, ...]:
+    """The names of its base and of the hotfixes that it includes."""
+    if release is None:
+        return ()
+    return *((release.spec.based_on.name,) if release.spec.based_on else ()), *release.spec.includes
+
+
 def bases_of(release: Release, releases: Mapping[str, Release]) -> list[Release]:
     """Return the release's base (``spec.basedOn``), the base of that, and so on, as far as they exist."""
     chain = {release.metadata.name: release}

@@ -18,6 +18,7 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.common.reachable import reachable
 
 _VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 
@@ -66,12 +67,11 @@ def can_wait_for_others(change: ChangeRequest) -> bool:
 
 def own_names(release: Release, releases: Mapping[str, Release]) -> frozenset[str]:
     """Return the names that may mean the release in ``spec.together``: its own, and those it replaces on a train."""
-    names, pending = set[str](), [release.metadata.name]
-    while pending:
-        names.add(name := pending.pop())
-        rows = releases[name].status.trains if name in releases else ()
-        pending += [row.replaces for row in rows if row.replaces and row.replaces not in names]
-    return frozenset(names)
+
+    def replaced(name: str) -> list[str]:
+        return [row.replaces for row in releases[name].status.trains if row.replaces] if name in releases else []
+
+    return frozenset(reachable([release.metadata.name], replaced))
 
 
 def group_of(names: Collection[str], own_list: Collection[str], changes: Iterable[ChangeRequest]) -> frozenset[str]:

@@ -24,10 +24,12 @@ from lockflight.policy.calendar.on_train import identify, place_of, stops_in_for
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.debts import is_open_or_owes, named_releases
 from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.common.reachable import reachable
 from lockflight.policy.promotions.analysis.watch import is_monitored
 from lockflight.policy.promotions.expected_duration import MAX_MEASURED
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters, start_order
 from lockflight.policy.releases.at_rest import is_moving, is_settled
+from lockflight.policy.releases.builds import built_on
 from lockflight.policy.releases.past_labels import Past, needed_releases
 from lockflight.policy.releases.services import names_in_stack
 from lockflight.policy.releases.versions import version_order
@@ -48,16 +50,12 @@ def is_quiet(obj: Release | Promotion | ChangeRequest, now: datetime) -> bool:
 
 def with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[str]:
     """These names, and those of all releases that they are based on, include, or take the place of."""
-    found, pending = set[str](), list(names)
-    while pending:
-        name = pending.pop()
-        if name not in found and (release := releases.get(name)) is not None:
-            base, route = release.spec.based_on, release.status.route
-            pending += release.spec.includes
-            pending += [base.name] if base else []
-            pending += [route.replaces.release] if route and route.replaces else []
-        found.add(name)
-    return found
+
+    def origins(name: str) -> tuple[str, ...]:
+        route = release.status.route if (release := releases.get(name)) else None
+        return *built_on(release), *([route.replaces.release] if route and route.replaces else [])
+
+    return set(reachable(names, origins))
 
 
 def last_deployments(promotions: Iterable[Promotion]) -> Iterator[Promotion]:

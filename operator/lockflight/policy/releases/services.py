@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from lockflight.api.services import Departure, Rename
+from lockflight.policy.common.reachable import reachable
 
 if TYPE_CHECKING:
     from lockflight.api.environment import Environment
@@ -132,10 +133,7 @@ def _connected(application: str, renames: Sequence[Rename]) -> tuple[str, ...]:
 
 
 def _reachable(start: str, steps: Collection[tuple[str, str]]) -> set[str]:
-    found = {start}
-    while further := {end for begin, end in steps if begin in found} - found:
-        found |= further
-    return found
+    return set(reachable([start], lambda name: (end for begin, end in steps if begin == name)))
 
 
 def _earlier_names(application: str, renames: Iterable[Rename]) -> dict[str, datetime]:

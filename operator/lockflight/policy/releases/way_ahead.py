@@ -11,8 +11,14 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.policy.changes.emergency import may_skip_environment
-from lockflight.policy.history.passed_environments import UpstreamPath, check_environment, upstream_path
-from lockflight.policy.promotions.gate_input import GateInput, with_objects, with_observed, with_owed
+from lockflight.policy.history.passed_environments import UpstreamPath, check_environment, upstream_path, with_skipped
+from lockflight.policy.promotions.gate_input import (
+    EffectiveEnvironment,
+    GateInput,
+    with_objects,
+    with_observed,
+    with_owed,
+)
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
 
@@ -23,19 +29,12 @@ def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     path = upstream_path(with_expected_route(inputs, now), now)
     if terms is None:
         return path
-    names, skipped, remaining = list[str](), list(path.skipped), list(path.names)
-    while remaining:
-        name = remaining.pop(0)
-        environment = inputs.objects.upstream.get(name)
-        if name in names or name in skipped:
-            continue
-        is_missing = check_environment(inputs, name).reason == reasons.UPSTREAM_NOT_PASSED
-        if is_missing and environment and environment.promotes_from and may_skip_environment(terms, environment):
-            skipped.append(name)
-            remaining += environment.promotes_from
-        else:
-            names.append(name)
-    return replace(path, names=tuple(names), skipped=tuple(skipped))
+
+    def may_skip(environment: EffectiveEnvironment) -> bool:
+        is_missing = check_environment(inputs, environment.name).reason == reasons.UPSTREAM_NOT_PASSED
+        return is_missing and bool(environment.promotes_from) and may_skip_environment(terms, environment)
+
+    return with_skipped(inputs, path, may_skip)
 
 
 def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:

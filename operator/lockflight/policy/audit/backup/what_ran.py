@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.audit.backup.proof import Trail
 from lockflight.policy.audit.events import Applied, Finished, PromotionEvent
 from lockflight.policy.common.commands import promote_command
+from lockflight.policy.common.reachable import reachable
 
 _Requirements = Mapping[str, Sequence[str]]
 
@@ -48,9 +49,7 @@ def _in_order(requirements: _Requirements) -> list[str]:
 
 def _required_by(application: str, requirements: _Requirements) -> list[str]:
     """What an application requires, also through others."""
-    found = [application]
-    for each in found:
-        found += [required for required in requirements[each] if required not in found]
+    found = reachable([application], requirements.__getitem__)
     return [each for each in _in_order(requirements) if each in found[1:]]
 
 

@@ -17,7 +17,9 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.debts import is_open_or_owes
+from lockflight.policy.common.reachable import reachable
 from lockflight.policy.releases.base_release import all_deployment_records
+from lockflight.policy.releases.builds import built_on
 from lockflight.policy.releases.lasting_record import names_with_hold
 from lockflight.policy.releases.routes.status import held_candidates
 from lockflight.policy.releases.versions import version_order
@@ -145,19 +147,7 @@ def first_reasons(found: dict[str, Need], reasons: Reasons) -> dict[str, Need]:
 
 def with_dependencies(found: dict[str, Need], dependencies: Callable[[str], Iterable[str]], need: Need) -> None:
     """Add to ``found`` whatever its releases depend on, directly or through others."""
-    pending = list(found)
-    while pending:
-        for name in dependencies(pending.pop()):
-            if name not in found:
-                found[name] = need
-                pending.append(name)
-
-
-def built_on(release: Release | None) -> tuple[str, ...]:
-    """The names of its base and of the hotfixes that it includes."""
-    if release is None:
-        return ()
-    return *((release.spec.based_on.name,) if release.spec.based_on else ()), *release.spec.includes
+    first_reasons(found, ((name, need) for name in reachable(found, dependencies)))
 
 
 def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:

@@ -29,7 +29,6 @@ from lockflight.policy.audit.retention.needs import (
     Need,
     Reasons,
     StackObjects,
-    built_on,
     first_reasons,
     needs,
     with_dependencies,
@@ -38,6 +37,7 @@ from lockflight.policy.changes.debts import is_open_or_owes, named_releases
 from lockflight.policy.plans.values.secrecy import secrets_by_path
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.at_rest import waits_for_train
+from lockflight.policy.releases.builds import built_on
 from lockflight.policy.releases.fixes.undoing import Build
 from lockflight.policy.releases.relevant_builds import ApplicationHistory
 from lockflight.policy.releases.routes.status import successor_of

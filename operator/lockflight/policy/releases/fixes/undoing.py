@@ -16,7 +16,8 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor, TakenBack
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
-from lockflight.policy.releases.builds import bases_of
+from lockflight.policy.common.reachable import reachable
+from lockflight.policy.releases.builds import bases_of, built_on
 from lockflight.policy.releases.fixes.values import changed_values, hash_in
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.supply_chain.reviews.judgment import history_of
@@ -285,13 +286,10 @@ class Build:
     @cached_property
     def names(self) -> frozenset[str]:
         """The releases that it is, is based on, or declares to include, directly or through others."""
-        names, pending = {self.release.metadata.name}, [self.release]
-        while pending:
-            spec = pending.pop().spec
-            new = {*spec.includes, *((spec.based_on.name,) if spec.based_on else ())} - names
-            names |= new
-            pending += (self.releases[name] for name in new if name in self.releases)
-        return frozenset(names)
+        own = self.release.metadata.name
+        return frozenset(
+            reachable([own], lambda name: built_on(self.release if name == own else self.releases.get(name)))
+        )
 
     @property
     def origin(self) -> Release:

@@ -23,12 +23,12 @@ from lockflight.memory import MIB
 from lockflight.memory.caches import SizedCache
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.audit.retention.marks import pruned_until
-from lockflight.policy.audit.retention.needs import built_on
 from lockflight.policy.audit.retention.plan import Leaving, Periods, plan_retention
 from lockflight.policy.audit.retention.reasons import Stack
 from lockflight.policy.changes.debts import is_open_or_owes
 from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.at_rest import is_moving
+from lockflight.policy.releases.builds import built_on
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.workflow.audit.archive import Archiver
