@@ -15,6 +15,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
 from lockflight.policy.history.helm import HelmHistory, target_history
+from lockflight.policy.history.running_revisions import revisions_in_order
 from lockflight.policy.history.way_back import WayBack, deployments_under_change, way_back
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import PartialInput
@@ -171,9 +172,7 @@ class Reversal:
 
 def _is_foreign(history: HelmHistory, helm_release: str) -> bool:
     """Whether somebody other than Lockflight has installed the oldest known revision of this Helm release."""
-    own = (each for each in history.revisions if each.helm_release == helm_release)
-    oldest = min(own, key=lambda each: each.revision, default=None)
-    return oldest is not None and not oldest.promotion_uid
+    return any(not oldest.promotion_uid for oldest in revisions_in_order(history.revisions, helm_release)[:1])
 
 
 def _with_surroundings(

@@ -16,7 +16,12 @@ from lockflight.api.release import Release
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
-from lockflight.policy.history.running_revisions import is_complete, revisions_since_complete, running_revisions
+from lockflight.policy.history.running_revisions import (
+    is_complete,
+    newest_of_each,
+    revisions_since_complete,
+    running_revisions,
+)
 from lockflight.policy.history.sources import started
 from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.promotions.gate_input import (
@@ -68,7 +73,7 @@ class HelmHistory(History):
 
     def newest(self) -> tuple[Revision, ...]:
         """The newest revision of each Helm release, even if it has failed."""
-        return _newest_of_each(self.revisions)
+        return tuple(newest_of_each(self.revisions).values())
 
     def in_place(self, helm_release: str) -> tuple[Revision, ...]:
         """The revisions whose objects may be live, oldest first. One that has failed may have stopped anywhere."""
@@ -108,7 +113,7 @@ class HelmHistory(History):
 
     def last_versions(self) -> frozenset[str]:
         """The versions that run, even partly. After a removal, the one that ran last."""
-        if labeled := _newest_of_each(each for each in self.revisions if each.version):
+        if labeled := newest_of_each(each for each in self.revisions if each.version).values():
             deployed = (each for each in running_revisions(self.revisions) if each.version)
             return frozenset(map(version_of, (*labeled, *deployed)))
         last = self.last_change()
@@ -251,11 +256,6 @@ def _came_after(deployment: Deployment, at: datetime, version: str) -> bool:
 def version_of(revision: Revision) -> str:
     """The version of its release. A label has _ in place of +."""
     return revision.version.replace("_", "+")
-
-
-def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
-    in_order = sorted(revisions, key=lambda each: (each.helm_release, each.revision))
-    return tuple({each.helm_release: each for each in in_order}.values())
 
 
 def redeploys_current_release(s: PartialInput) -> bool:

@@ -10,8 +10,8 @@ from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
-from lockflight.policy.history.helm import target_history
-from lockflight.policy.history.running_revisions import settled_revision
+from lockflight.policy.history.helm import target_history, version_of
+from lockflight.policy.history.running_revisions import newest_of_each, settled_revision
 from lockflight.policy.history.way_back import deployments_under_change, way_back
 from lockflight.policy.plans.model import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.promotions.gate_input import ApplicationReleases, PartialInput
@@ -37,11 +37,6 @@ def earlier_revisions(s: PartialInput) -> Mapping[str, Revision | None]:
     if s.request.action is not Action.ROLLBACK or s.release is None:
         return {}
     return way_back(target_history(s), s.release, undoing=deployments_under_change(s)).revisions
-
-
-def revision_is_verified(s: PartialInput, revision: Revision) -> bool:
-    """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
-    return target_history(s).is_verified(revision)
 
 
 def helm_lock_message(revision: Revision, namespace: str) -> str:
@@ -149,11 +144,10 @@ def removable_helm_releases(
     revisions: Sequence[Revision], releases: Mapping[str, Release]
 ) -> tuple[RemovedHelmRelease, ...]:
     """The installed Helm releases that Lockflight deployed, each with its newest revision."""
-    known = ApplicationReleases.of(releases)
+    known, own = ApplicationReleases.of(releases), {r.helm_release for r in revisions if r.promotion_uid}
     removable: list[RemovedHelmRelease] = []
-    for name in sorted({r.helm_release for r in revisions if r.promotion_uid}):
-        latest = newest_revision(tuple(revisions), name)
-        if latest is None or latest.status is HelmStatus.UNINSTALLED:
+    for name, latest in newest_of_each(revisions).items():
+        if name not in own or latest.status is HelmStatus.UNINSTALLED:
             continue
         release = known.behind(latest)
         removable.append(
@@ -161,7 +155,7 @@ def removable_helm_releases(
                 helm_release=name,
                 revision=latest.revision,
                 release=release.metadata.name if release is not None else "",
-                version=latest.version.replace("_", "+"),
+                version=version_of(latest),
                 release_digest=latest.release_digest,
                 plan=latest.plan,
             )

@@ -23,18 +23,18 @@ def running_revisions(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
 
 def running_revision(revisions: Iterable[Revision], helm_release: str) -> Revision | None:
     """The last revision that was applied completely, unless it was removed. Later ones may have changed parts of it."""
-    return _running(_history(revisions, helm_release))
+    return _running(revisions_in_order(revisions, helm_release))
 
 
 def settled_revision(revisions: Iterable[Revision], helm_release: str) -> Revision | None:
     """The revision that runs, if nothing was attempted since."""
-    history = _history(revisions, helm_release)
+    history = revisions_in_order(revisions, helm_release)
     return history[-1] if history and history[-1].status is HelmStatus.DEPLOYED else None
 
 
 def revisions_since_complete(revisions: Iterable[Revision], helm_release: str) -> tuple[Revision, ...]:
     """The revision that runs, or ran before a removal, and all later ones, oldest first. Any may have left objects."""
-    history = _history(revisions, helm_release)
+    history = revisions_in_order(revisions, helm_release)
     first = _running(history) or next(filter(is_complete, reversed(history)), None)
     return tuple(each for each in history if first is None or each.revision >= first.revision)
 
@@ -72,8 +72,14 @@ def replaced_revisions(environment: Environment, application: str, found: tuple[
     return found if row is None else revisions_from_status(row)
 
 
-def _history(revisions: Iterable[Revision], helm_release: str) -> list[Revision]:
+def revisions_in_order(revisions: Iterable[Revision], helm_release: str) -> list[Revision]:
+    """The revisions of one Helm release, oldest first."""
     return sorted((each for each in revisions if each.helm_release == helm_release), key=lambda each: each.revision)
+
+
+def newest_of_each(revisions: Iterable[Revision]) -> dict[str, Revision]:
+    """The newest revision of each Helm release, even if it has failed, sorted by name."""
+    return {each.helm_release: each for each in sorted(revisions, key=lambda each: (each.helm_release, each.revision))}
 
 
 def _running(history: list[Revision]) -> Revision | None:

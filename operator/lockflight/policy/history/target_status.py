@@ -12,7 +12,12 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.history.order import in_start_order
-from lockflight.policy.history.running_revisions import is_complete, settled_revision
+from lockflight.policy.history.running_revisions import (
+    is_complete,
+    newest_of_each,
+    revisions_in_order,
+    settled_revision,
+)
 from lockflight.policy.history.targets import removes
 from lockflight.policy.plans.model import DIGEST_VERSION, HelmStatus, Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases
@@ -211,7 +216,7 @@ def baselines(
     unfinished: list[str] = []
     names = {r.helm_release for r in revisions if r.promotion_uid}
     for name in sorted(names):
-        history = sorted((r for r in revisions if r.helm_release == name), key=lambda r: r.revision)
+        history = revisions_in_order(revisions, name)
         newest = history[-1]
         if newest.revision < last_promoted.get(name, 0):
             older.append((newest, last_promoted[name]))
@@ -230,7 +235,7 @@ def baselines(
             unfinished.append(name)
     other_names = {r.helm_release for r in revisions} - names
     missing = sorted(set(expected) - names - other_names)
-    newest_of = {r.helm_release: r for r in sorted(revisions, key=lambda r: r.revision)}
+    newest_of = newest_of_each(revisions)
     replaced = tuple(newest_of[name] for name in sorted(set(expected) & other_names))
     return Baselines(tuple(result), tuple(unfinished), tuple(missing), replaced, tuple(older))
 
@@ -253,11 +258,8 @@ def installed_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
 
 def revisions_fingerprint(revisions: Sequence[Revision]) -> str:
     """A short text that changes whenever one of Lockflight's Helm releases gets a new revision; empty without any."""
-    newest: dict[str, int] = {}
-    for revision in revisions:
-        newest[revision.helm_release] = max(revision.revision, newest.get(revision.helm_release, 0))
     own_releases = {r.helm_release for r in revisions if r.promotion_uid}
-    text = ",".join(f"{name}:{number}" for name, number in sorted(newest.items()) if name in own_releases)
+    text = ",".join(f"{name}:{r.revision}" for name, r in newest_of_each(revisions).items() if name in own_releases)
     return text if len(text) <= _MAX_FINGERPRINT else f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
 
 

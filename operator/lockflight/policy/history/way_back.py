@@ -16,9 +16,10 @@ from lockflight.api.release_record import UNKNOWN
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.helm import HelmHistory, version_of
 from lockflight.policy.history.history import History
+from lockflight.policy.history.running_revisions import newest_of_each, revisions_in_order
 from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.promotions.gate_input import BuildId, PartialInput, TargetPromotions
-from lockflight.policy.promotions.progress import execution_start
+from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters
 from lockflight.policy.releases.versions import version_order
 
 
@@ -84,8 +85,8 @@ def way_back(
         candidates = [each for each in history.revisions if history.releases.has_deployed(to, each)]
     verified = [*filter(history.is_verified, candidates)]
     # New values for the release that runs are undone by its revision before.
-    earlier = [each for each in verified if each.promotion_uid not in (undoing or ())] or verified
-    revisions = {top.helm_release: _newest(earlier, top.helm_release) for top in history.newest()}
+    earlier = newest_of_each([each for each in verified if each.promotion_uid not in (undoing or ())] or verified)
+    revisions = {top.helm_release: earlier.get(top.helm_release) for top in history.newest()}
     targets = [each for each in revisions.values() if each is not None]
     if to is None:
         wanted = {history.build_of(each): version_of(each) for each in targets}
@@ -142,11 +143,6 @@ def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Coll
     return tuple(sorted(needed - kept))
 
 
-def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None:
-    own = (each for each in revisions if each.helm_release == helm_release)
-    return max(own, key=lambda each: each.revision, default=None)
-
-
 def _ran_before(history: HelmHistory, to: Release, undoing: Collection[str] | None) -> bool:
     """Whether ``to`` ran right before the undone promotions, in each Helm release whose newest revision is theirs."""
     if not history.revisions:
@@ -188,17 +184,17 @@ def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[st
 
     A rollback copies the labels of a revision, so the search begins at the first one with that promotion's UID.
     """
-    revisions = [each for each in history.revisions if each.helm_release == top.helm_release]
+    revisions = revisions_in_order(history.revisions, top.helm_release)
     first = min(each.revision for each in revisions if each.promotion_uid == top.promotion_uid)
     earlier = (
         each
-        for each in revisions
+        for each in reversed(revisions)
         if each.revision < first
         and each.promotion_uid not in undoing
         and history.is_verified(each)
         and (history.build_of(each) == wanted or not _missed_clusters(history, each))
     )
-    return _newest(earlier, top.helm_release)
+    return next(earlier, None)
 
 
 def _build_before(history: HelmHistory, top: Revision, verified: Revision) -> BuildId | None:
@@ -207,10 +203,7 @@ def _build_before(history: HelmHistory, top: Revision, verified: Revision) -> Bu
     A revision of unknown origin between the two may be a rollback whose promotion was deleted. Its release then still
     shows that it arrived later. If both arrived in the same second, nothing tells, and the result is None.
     """
-    own, build = (
-        (each for each in history.revisions if each.helm_release == top.helm_release),
-        history.build_of(verified),
-    )
+    own, build = revisions_in_order(history.revisions, top.helm_release), history.build_of(verified)
     has_unknown = any(verified.revision < each.revision < top.revision and not each.promotion_uid for each in own)
     since = history.last_arrival(build) if has_unknown else None
     if since is None:
@@ -226,7 +219,7 @@ def _build_before(history: HelmHistory, top: Revision, verified: Revision) -> Bu
 def _missed_clusters(history: HelmHistory, revision: Revision) -> bool:
     """Whether the revision's release never reached all clusters, so that no rollback can return to it."""
     promotion = history.promotions.by_uid.get(revision.promotion_uid)
-    if promotion is None or all(wave.state in ("Deployed", "Unchanged") for wave in promotion.status.waves):
+    if promotion is None or is_in_all_clusters(promotion.status):
         return False
     return not history.releases.verified(history.environment, history.build_of(revision))
 

@@ -17,6 +17,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.api.schema import annotation, at
 from lockflight.policy.history.helm import HelmHistory
+from lockflight.policy.history.running_revisions import revisions_in_order
 from lockflight.policy.plans.data_objects import claim_templates
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.model import Ref, Revision
@@ -71,7 +72,7 @@ def lasting_hooks(objects: Iterable[Manifest], target: str) -> set[Identity]:
 
 def recent_revisions(history: HelmHistory, helm_release: str) -> list[Revision]:
     """The revisions whose objects may still be spared, oldest first."""
-    own = sorted((each for each in history.revisions if each.helm_release == helm_release), key=lambda r: r.revision)
+    own = revisions_in_order(history.revisions, helm_release)
     # A rollback copies the labels of the revision that it returns to.
     verified = list(dict.fromkeys(each.promotion_uid for each in reversed(own) if history.is_verified(each)))
     if len(verified) < _VERIFIED_DEPLOYMENTS:

@@ -16,7 +16,12 @@ from lockflight.api.release import Release
 from lockflight.api.rollbacks import SecretsOutcome
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.helm import HelmHistory, target_history
-from lockflight.policy.history.running_revisions import is_complete, revisions_since_complete, running_revision
+from lockflight.policy.history.running_revisions import (
+    is_complete,
+    revisions_in_order,
+    revisions_since_complete,
+    running_revision,
+)
 from lockflight.policy.history.way_back import deployments_under_change, way_back
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import running_version
@@ -175,7 +180,7 @@ def _before(order: RollbackOrder) -> tuple[Revision, ...]:
 
 def _last_deployed(revisions: Sequence[Revision], helm_release: str) -> Revision | None:
     """Return the last revision that Lockflight deployed. One made by hand is drift, which a rollback does not keep."""
-    own = sorted((each for each in revisions if each.helm_release == helm_release), key=lambda each: each.revision)
+    own = revisions_in_order(revisions, helm_release)
     if not own or own[-1].status is HelmStatus.UNINSTALLED:
         return None
     return next((each for each in reversed(own) if each.promotion_uid and is_complete(each)), None)

@@ -14,13 +14,14 @@ from datetime import datetime, timedelta
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.common import LONG_AGO, parse_duration
+from lockflight.api.common import LONG_AGO, grouped, parse_duration
 from lockflight.api.environment import Environment, HelmRevision, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.request import Request
-from lockflight.policy.history.revisions import revision_is_verified, rollback_targets
+from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.revisions import rollback_targets
 from lockflight.policy.history.running_revisions import revisions_from_status, settled_revision
 from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.plans.comparison import compare_objects, parts_to_apply
@@ -165,9 +166,7 @@ def _installed(
         for each in environment.status.removed_targets or ()
         if each.promotion_uid not in existing
     }
-    shown, into = defaultdict[str, list[TargetStatus]](list), _by_address(promotions)
-    for row in environment.installed:
-        shown[row.namespace].append(row)
+    shown, into = grouped(environment.installed, lambda row: row.namespace), _by_address(promotions)
     return [
         row
         for address in sorted({*shown, *into})
@@ -392,7 +391,7 @@ def _is_done(s: PartialInput, digest: str) -> bool:
         and r.release_digest == wanted
         # A rollback restores the configuration of that time, a deployment brings the current one.
         and (r == returns_to[r.helm_release] if r.helm_release in returns_to else r.plan == short_digest(digest))
-        and revision_is_verified(s, r)
+        and target_history(s).is_verified(r)
         and not _lacks_watch(s, r)
         for r in settled
     )

@@ -14,8 +14,7 @@ from lockflight.api.neighbors import MAX_NEIGHBORS, Beside
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.history.helm import HelmHistory
-from lockflight.policy.history.revisions import newest_revision
-from lockflight.policy.history.running_revisions import running_revisions
+from lockflight.policy.history.running_revisions import newest_of_each, running_revisions
 from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetPromotions
 from lockflight.policy.promotions.observed import RelatedApplication
@@ -71,25 +70,21 @@ def _installed_revisions(
 ) -> list[Revision]:
     """The newest revision that Lockflight made of each of the application's Helm releases, unless it is uninstalled."""
     prefixes_of_others = tuple(f"{name}-" for name in query.longer)
-    own = tuple(
+    own = (
         each
         for each in revisions
         if each.promotion_uid
         and (each.release_digest in releases.by_digest or not each.helm_release.startswith(prefixes_of_others))
     )
-    newest = (newest_revision(own, name) for name in sorted({each.helm_release for each in own}))
-    return [each for each in newest if each is not None and each.status is not HelmStatus.UNINSTALLED]
+    return [each for each in newest_of_each(own).values() if each.status is not HelmStatus.UNINSTALLED]
 
 
 def related_applications(release: Release, running: Iterable[Release]) -> tuple[str, ...]:
     """The applications that ``release`` requires, and those in ``running`` that require its application."""
     own_application = release.spec.application
     required = {row.application for row in release.spec.requires}
-    return tuple(
-        sorted(
-            required | {r.spec.application for r in running if required_version(r, own_application)} - {own_application}
-        )
-    )
+    requiring = {r.spec.application for r in running if required_version(r, own_application)} - {own_application}
+    return tuple(sorted(required | requiring))
 
 
 def required_version(release: Release, application: str) -> str | None:
