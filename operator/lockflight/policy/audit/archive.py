@@ -335,10 +335,8 @@ def archived_entry(
         late_decisions = None
     for uid, identities in (late_decisions or {}).items():
         kept.setdefault(uid, set()).update(identities)
-    hold = link.hold if link else LegalHold()
-    for record in leaves:
-        if (later_hold := legal_hold_of(record.spec)) is not None:
-            hold = later_hold
+    holds = filter(None, (legal_hold_of(record.spec) for record in reversed(leaves)))
+    hold = next(holds, link.hold if link else LegalHold())
     event = Linked(
         up_to=head_of(last_leaving.spec),
         began=link.began if link else records[0].spec.instant,

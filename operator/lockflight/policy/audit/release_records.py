@@ -15,7 +15,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
-from lockflight.api.common import Schema, Tier
+from lockflight.api.common import Schema, Tier, shortened
 from lockflight.api.environment import HelmRevision, RemovedTarget
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import FAILED_PHASES, Action, Phase
@@ -436,7 +436,5 @@ def _is_routine(event: AdverseEvent) -> bool:
 
 
 def _shortened(event: AdverseEvent) -> AdverseEvent:
-    comment = event.event.comment
-    if comment is None or len(comment) <= _MAX_LINKED_COMMENT:
-        return event
-    return event.with_fields(event=event.event.with_fields(comment=f"{comment[: _MAX_LINKED_COMMENT - 1]}…"))
+    comment = event.event.comment and shortened(event.event.comment, _MAX_LINKED_COMMENT)
+    return event.with_fields(event=event.event.with_fields(comment=comment)) if comment else event

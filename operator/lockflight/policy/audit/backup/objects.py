@@ -45,7 +45,15 @@ class ManifestsByKey(Mapping[ObjectKey, Manifest]):
     def __len__(self) -> int:
         return len(self._places)
 
-    def parsed(self, kind: str, namespace: str | None = None) -> Iterator[Living]:
+    def parsed_at(self, key: ObjectKey) -> Living | None:
+        """The object; None if there is none, or if it cannot be read."""
+        return parse(self[key]) if key in self else None
+
+    def has_uid(self, key: ObjectKey, uid: str) -> bool:
+        """Whether the object with that key can be read, and has this UID."""
+        return (obj := self.parsed_at(key)) is not None and obj.metadata.uid == uid
+
+    def parsed[Kind: Living](self, kind: type[Kind], namespace: str | None = None) -> Iterator[Kind]:
         """The objects of a kind that can be read."""
-        keys = (key for key in self._places if key[0] == kind and namespace in (None, key[1]))
-        return filter(None, (parse(self[key]) for key in keys))
+        keys = (key for key in self._places if key[0] == kind.__name__ and namespace in (None, key[1]))
+        return (obj for key in keys if isinstance(obj := parse(self[key]), kind))

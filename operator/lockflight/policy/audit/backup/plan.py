@@ -54,8 +54,7 @@ from lockflight.policy.audit.events import (
     Lost,
     RulesChanged,
 )
-from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY, RULE_KINDS, rule_spec
-from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY, RULE_KINDS, rule_digest
 from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.plans.values.secrecy import has_stored_mask
 from lockflight.policy.releases.builds import is_other_build
@@ -198,7 +197,7 @@ class _Planner:
     def run(self) -> RestorePlan:
         self._keep_debts()
         for key in sorted((self._manifests.keys() | self._versions.keys()) - self._owing.keys()):
-            obj = parse(self._manifests[key]) if key in self._manifests else None
+            obj = self._manifests.parsed_at(key)
             if obj is None and key in self._manifests:
                 self._unreadable(key)
             elif key[0] in _RESTRICTING:
@@ -221,26 +220,20 @@ class _Planner:
 
     def _keep_debts(self) -> None:
         """Plan the changes that were carried out and not closed, unless they are restored as the backup has them."""
-        changes = (each for each in self._manifests.parsed("ChangeRequest") if isinstance(each, ChangeRequest))
-        signed = {each.metadata.uid: each for each in changes if self._objection(each)}
+        signed = {each.metadata.uid: each for each in self._manifests.parsed(ChangeRequest) if self._objection(each)}
         earlier = (LaterChange((c.kind, c.metadata.namespace, c.metadata.name), uid) for uid, c in signed.items())
         # Of two changes with the same name, the later one comes last.
         for uid, later in ({each.uid: each for each in earlier} | self._later_changes).items():
             change, last = signed.get(uid), last_version(later, self._copies.get(uid))
             if later.is_closed or (change is not None and change.status.phase is ChangePhase.CLOSED):
                 continue
-            if was_carried_out(last or change, later) and (change or not self._is_in_backup(later)):
+            if was_carried_out(last or change, later) and (change or not self._manifests.has_uid(later.key, later.uid)):
                 self._owing[later.key] = self._with_debts_only(later, change, last)
         self._plan.owing = [self._owing[key] for key in sorted(self._owing)]
 
-    def _is_in_backup(self, later: LaterChange) -> bool:
-        obj = parse(self._manifests[later.key]) if later.key in self._manifests else None
-        return obj is not None and obj.metadata.uid == later.uid
-
     def _with_debts_only(self, later: LaterChange, signed: ChangeRequest | None, last: ChangeRequest | None) -> Owing:
         key, existing = later.key, self._existing.get(later.key)
-        found = parse(existing) if existing is not None else None
-        is_there = found is not None and found.metadata.uid == later.uid
+        is_there = self._existing.has_uid(key, later.uid)
         try:
             change, debts_only = rebuild(later, signed, last, self._trail, self._backup.at)
         except (ValueError, LookupError, TypeError) as error:
@@ -265,7 +258,7 @@ class _Planner:
         for obj in map(parse, self._backup.objects):
             if isinstance(obj, Promotion) and obj.metadata.uid not in self._refused:
                 self._promotions[obj.metadata.uid] = _place(obj)
-                is_under_way = obj.status.execution is not None and not (obj.status.phase or Phase.WAITING).final
+                is_under_way = obj.status.execution is not None and not obj.status.has_ended
                 objection = self._trail.objection(obj)
                 if objection is None and is_under_way and _target(obj) in self._untracked:
                     objection = "what it deployed no longer runs"
@@ -280,14 +273,13 @@ class _Planner:
 
     def _find_unrecorded(self, stack: str, environment: str, revisions: Sequence[Revision]) -> None:
         """Note deployments that only Helm's labels show. Those prove nothing, so they only take something away."""
-        environments = (obj for obj in self._manifests.parsed("Environment", stack) if isinstance(obj, Environment))
-        known = {row.promotion_uid for obj in environments for row in obj.status.targets}
+        known = {row.promotion_uid for obj in self._manifests.parsed(Environment, stack) for row in obj.status.targets}
         newest = {each.helm_release: each for each in sorted(revisions, key=lambda each: each.revision)}
         for revision in newest.values():
             uid = revision.promotion_uid
             if not uid or uid in known or uid in self._trail.started or uid in self._trail.later_by_uid:
                 continue
-            releases = [obj for obj in self._manifests.parsed("Release", stack) if isinstance(obj, Release)]
+            releases = list(self._manifests.parsed(Release, stack))
             where = f"revision {revision.revision} of {revision.helm_release} in {environment}"
             self._plan.notes.append(
                 RestoreNote(stack, f"Helm has {where} of stack {stack}, but the archive has no record of it")
@@ -507,9 +499,7 @@ class _Planner:
 
     def _leave_out(self, key: ObjectKey, obj: Living, reason: str) -> None:
         self._note(key, f"is not restored: {reason}")
-        existing = self._existing.get(key)
-        found = parse(existing) if existing is not None else None
-        if found is not None and found.metadata.uid == obj.metadata.uid:
+        if self._existing.has_uid(key, obj.metadata.uid):
             self._plan.removals.append(key)
 
     def _note_later_objects(self) -> None:
@@ -520,16 +510,17 @@ class _Planner:
             self._note(key, "is not restored, because it was created after the backup")
 
     def _note_what_ran(self) -> None:
-        parsed = (parse(self._manifests[key]) for key in sorted(self._manifests) if key[0] == "Environment")
-        environments = [each for each in parsed if isinstance(each, Environment)]
+        environments = sorted(
+            self._manifests.parsed(Environment), key=lambda e: (e.metadata.namespace, e.metadata.name)
+        )
         baselines = [each for each in environments if each.metadata.namespace == self._backup.root]
         ends = _last_ends(self._trail, self._refused)
         for stack, grouped in groupby(environments, key=lambda each: each.metadata.namespace):
-            own, listed = list(grouped), self._manifests.parsed("Release", stack)
+            own, listed = list(grouped), self._manifests.parsed(Release, stack)
             later = {each.metadata.name: last_deployments(self._trail, each) for each in own}
             needed = {row.release for each in own for row in each.status.targets}
             needed |= {last.release for events in later.values() for last in events.values()}
-            releases = {r.metadata.name: r for r in listed if isinstance(r, Release) and r.metadata.name in needed}
+            releases = {r.metadata.name: r for r in listed if r.metadata.name in needed}
             held = {name for name, each in releases.items() if self._is_held_by_people(each)}
             unsettled = defaultdict[str, dict[str, str | None]](dict)
             for _, release, place in sorted(each for each in self._unsettled if each[0] == stack):
@@ -634,7 +625,7 @@ def _deployed_later(trail: Trail) -> Iterator[Target]:
 
 def _same_spec(manifest: Manifest, obj: Living) -> bool:
     other = parse({**manifest, "status": {}})
-    return other is not None and canonical_digest(rule_spec(other)) == canonical_digest(rule_spec(obj))
+    return other is not None and rule_digest(other) == rule_digest(obj)
 
 
 def _is_version(manifest: Manifest, recorded: Living, version: AuditRecordSpec) -> bool:
@@ -642,7 +633,7 @@ def _is_version(manifest: Manifest, recorded: Living, version: AuditRecordSpec) 
     if not has_stored_mask(RulesChanged.of(version).spec):
         return _same_spec(manifest, recorded)
     other = parse({**manifest, "status": {}})
-    return other is not None and canonical_digest(rule_spec(other)) == RulesChanged.of(version).digest
+    return other is not None and rule_digest(other) == RulesChanged.of(version).digest
 
 
 def _recorded_rule(version: AuditRecordSpec) -> Manifest:

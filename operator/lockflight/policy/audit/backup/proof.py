@@ -28,6 +28,7 @@ from lockflight.policy.audit.due_entries import change_entries, promotion_entrie
 from lockflight.policy.audit.events import AdverseEventRecorded, Applied, Decided, Event, Finished, RulesChanged
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.audit.losses import AcceptedGaps, Gap, GapFinder
+from lockflight.policy.releases.base_release import all_deployment_records
 
 _DECISIVE_FACTS: Final = (
     "role", "generation", "plan_digest", "on_behalf_of", "ticket", "confirms", "takes_back", "accepts_loss_of",
@@ -246,10 +247,7 @@ def _references(manifest: Manifest) -> Iterator[str | bytes]:
     if obj is not None:
         yield from (entry.id for entry in _decisions(obj))
     if isinstance(obj, Release):
-        for deployment_record in (
-            *obj.status.environments,
-            *(each.as_deployment_record() for each in obj.status.earlier_passages or ()),
-        ):
+        for deployment_record in all_deployment_records(obj):
             yield from (deployment_record.promotion_uid, deployment_record.digest)
 
 

@@ -3,14 +3,13 @@
 One stays while a gate still reads it, or while the operator or a GitOps tool would create it again.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Meta
+from lockflight.api.common import Meta, grouped
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.debts import is_open_or_owes
@@ -50,7 +49,7 @@ class FinishedObjects:
 
     def prunable(self, before: datetime) -> Iterator[Promotion | ChangeRequest]:
         """Objects that ended before ``before`` and are no longer needed, promotions first."""
-        targets = self._targets()
+        targets = grouped(self.promotions, self._target)
         highest = {target: self._highest_promoted(promotions) for target, promotions in targets.items()}
         promotions = tuple(self._promotions(before, targets, highest))
         yield from promotions
@@ -87,12 +86,9 @@ class FinishedObjects:
         last = {p.spec.release_ref.name: p for p in backed_out}
         yield from (p for name, p in last.items() if name in self.releases)
 
-    def _targets(self) -> Mapping[_Target, list[Promotion]]:
-        targets = defaultdict(list)
-        for p in self.promotions:
-            release = self.releases.get(p.spec.release_ref.name)
-            targets[p.spec.environment_ref.name, release.spec.application if release else None].append(p)
-        return targets
+    def _target(self, promotion: Promotion) -> _Target:
+        release = self.releases.get(promotion.spec.release_ref.name)
+        return promotion.spec.environment_ref.name, release.spec.application if release else None
 
     def _highest_promoted(self, promotions: Iterable[Promotion]) -> str | None:
         """The highest version with a successful or active promotion among these."""
@@ -146,11 +142,8 @@ def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool
 
 def _is_older(obj: Promotion | ChangeRequest, before: datetime) -> bool:
     """Whether the object ended before ``before``. Objects synced by a GitOps tool stay: it would create them again."""
-    final = obj.status.phase is not None and (
-        obj.status.phase.final if isinstance(obj, Promotion) else obj.status.phase.ended
-    )
     ended = ended_at(obj)
-    return final and ended is not None and ended < before and not is_managed(obj.metadata)
+    return obj.status.has_ended and ended is not None and ended < before and not is_managed(obj.metadata)
 
 
 def is_managed(meta: Meta) -> bool:

@@ -6,10 +6,8 @@ Retention, which moves old releases to the archive, keeps them. For the gravest 
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from enum import StrEnum
 from functools import cached_property
-from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier, grouped
@@ -23,8 +21,6 @@ from lockflight.policy.releases.builds import built_on
 from lockflight.policy.releases.lasting_record import names_with_hold
 from lockflight.policy.releases.routes.status import held_candidates
 from lockflight.policy.releases.versions import version_order
-
-_NONE: Final = (datetime.min.replace(tzinfo=UTC), "")
 
 
 class Need(StrEnum):
@@ -152,15 +148,13 @@ def with_dependencies(found: dict[str, Need], dependencies: Callable[[str], Iter
 
 def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:
     """The names of the releases that were verified last in each environment, apart from what runs there."""
-    last_verified: dict[str, tuple[datetime, str]] = {}
-    for release in releases:
-        for deployment_record in release.status.environments:
-            if deployment_record.verified_at is not None and deployment_record.running_since is None:
-                last_verified[deployment_record.name] = max(
-                    last_verified.get(deployment_record.name, _NONE),
-                    (deployment_record.verified_at, release.metadata.name),
-                )
-    return frozenset(name for _, name in last_verified.values())
+    verified = (
+        (row.verified_at, release.metadata.name, row.name)
+        for release in releases
+        for row in release.status.environments
+        if row.verified_at is not None and row.running_since is None
+    )
+    return frozenset({environment: name for _, name, environment in sorted(verified)}.values())
 
 
 def _own_needs(objects: StackObjects) -> Reasons:
@@ -188,7 +182,7 @@ def _in_use(objects: StackObjects) -> Iterator[str]:
     """Yield the releases in use. Their status can be behind, so environments and promotions are asked, too."""
     yield from (name for name, each in objects.releases.items() if each.status.in_use)
     for environment in objects.environments:
-        for target in (*environment.status.targets, *(environment.status.left_behind or ())):
+        for target in environment.installed:
             yield target.release
             yield from filter(None, (each.release for each in target.components or ()))
     for promotion in objects.promotions:

@@ -17,6 +17,7 @@ from lockflight.policy.audit.retention.archived import ArchivedObjects
 from lockflight.policy.audit.retention.finished import FinishedObjects
 from lockflight.policy.audit.retention.needs import Need
 from lockflight.policy.audit.retention.reasons import Stack, reasons_to_stay
+from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.groups import ended_at
 
 
@@ -131,8 +132,7 @@ def _tiers(stack: Stack, objects: ArchivedObjects) -> Iterator[Tier | None]:
     """Of the environments in which a deployment of the release has started."""
     names = [each.spec.environment_ref.name for each in objects.promotions if each.status.execution is not None]
     if (release := objects.release) is not None:
-        names += (each.name for each in release.status.environments)
-        names += (each.name for each in release.status.earlier_passages or ())
+        names += (each.name for each in all_deployment_records(release))
     return (stack.tiers.get(name) for name in names)
 
 

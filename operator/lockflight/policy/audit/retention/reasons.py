@@ -84,11 +84,7 @@ class Stack(StackObjects):
     @cached_property
     def changes_of(self) -> Mapping[str, list[ChangeRequest]]:
         """By name of the release, which need not exist."""
-        changes = defaultdict(list)
-        for change in self.changes:
-            if change.spec.release:
-                changes[change.spec.release].append(change)
-        return dict(changes)
+        return grouped((each for each in self.changes if each.spec.release), lambda each: each.spec.release)
 
 
 def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: timedelta) -> dict[str, Need]:
