@@ -4,7 +4,7 @@ A bulk change lives in the operator's namespace, and its plans and uses name the
 ``part_for_stack`` returns it as an ordinary change for one stack's own release.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import chain
 
@@ -61,8 +61,8 @@ def part_for_stack(change: ChangeRequest, stack: str) -> ChangeRequest | None:
     if row is None:
         return None
     spec = change.spec.with_fields(releases=None, release_ref=Ref(name=row.name))
-    status = change.status.with_fields(plans=tuple(_plans(change, stack)), used_by=tuple(_uses(change, stack)))
-    return change.with_fields(spec=spec, status=status)
+    plans, uses = _of_stack(change.status.plans, stack), _of_stack(change.status.used_by, stack)
+    return change.with_fields(spec=spec, status=change.status.with_fields(plans=plans, used_by=uses))
 
 
 def includes_stack(change: ChangeRequest, stack: str, release: str | None = None) -> bool:
@@ -97,15 +97,6 @@ def combined_release(change: ChangeRequest, releases: Iterable[Release]) -> Rele
     return Release(metadata=Meta(name=change.metadata.name, namespace=change.metadata.namespace), spec=spec)
 
 
-def _plans(change: ChangeRequest, stack: str) -> Iterator[ChangePlan]:
-    for plan in change.status.plans:
-        stack_name, _, environment = plan.environment.partition("/")
-        if stack_name == stack:
-            yield plan.with_fields(environment=environment)
-
-
-def _uses(change: ChangeRequest, stack: str) -> Iterator[Use]:
-    for use in change.status.used_by:
-        stack_name, _, environment = use.environment.partition("/")
-        if stack_name == stack:
-            yield use.with_fields(environment=environment)
+def _of_stack[Row: (ChangePlan, Use)](rows: Iterable[Row], stack: str) -> tuple[Row, ...]:
+    own = (row for row in rows if row.environment.partition("/")[0] == stack)
+    return tuple(row.with_fields(environment=row.environment.partition("/")[2]) for row in own)

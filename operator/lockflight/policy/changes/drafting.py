@@ -43,7 +43,8 @@ def environments_to_draft_for(
         if control is None or not control.draft or effective.problems or environment in requested:
             continue
         into_environment = [p for p in promotions if p.spec.environment_ref.name == environment]
-        has_open_promotion = any(_is_open_deployment_of(name, promotion) for promotion in into_environment)
+        own = (p for p in into_environment if p.spec.release_ref.name == name and p.spec.action is Action.DEPLOY)
+        has_open_promotion = any(not p.status.has_ended for p in own)
         may_enter_next = (
             bool(effective.promotes_from)
             and upstream_passed(release, effective, environments, uids)
@@ -53,11 +54,6 @@ def environments_to_draft_for(
         )
         if has_open_promotion or may_enter_next:
             yield environment
-
-
-def _is_open_deployment_of(release: str, promotion: Promotion) -> bool:
-    spec, phase = promotion.spec, promotion.status.phase
-    return spec.release_ref.name == release and spec.action is Action.DEPLOY and (phase is None or not phase.final)
 
 
 def draft_change(  # noqa: PLR0913

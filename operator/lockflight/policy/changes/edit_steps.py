@@ -10,8 +10,8 @@ from datetime import datetime
 
 from lockflight.api.ballots import MissingStatement
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import FAR_AHEAD
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
-from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.dead_end_steps import instead_of_edit
 from lockflight.policy.common.commands import schedule_command, step_option
 from lockflight.policy.common.gate_steps import edit_change
@@ -99,7 +99,7 @@ def incident_time_step(change: ChangeRequest) -> NextStep:
 def last_change(changes: Iterable[ChangeRequest], environment: str) -> ChangeRequest | None:
     """Of the changes of a release, the latest one for the environment."""
     own = (each for each in changes if environment in each.spec.environments)
-    return max(own, key=lambda each: each.metadata.creation_timestamp or FOREVER, default=None)
+    return max(own, key=lambda each: each.metadata.creation_timestamp or FAR_AHEAD, default=None)
 
 
 def reschedule_step(change: ChangeRequest) -> NextStep:

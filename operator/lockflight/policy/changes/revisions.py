@@ -12,7 +12,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import EDITORS_ANNOTATION, Meta
+from lockflight.api.common import EDITORS_ANNOTATION, Meta, shortened
 from lockflight.api.coverage import Coverage
 from lockflight.api.history import (
     MAX_EDITED_FIELDS,
@@ -186,7 +186,7 @@ def _field(difference: Mapping[str, Any]) -> EditedField:
 
     def cut(text: str | None) -> str | None:
         rest = f"…{text[start:]}" if text and start else text
-        return f"{rest[: MAX_EDITED_TEXT - 1]}…" if rest and len(rest) > MAX_EDITED_TEXT else rest
+        return rest and shortened(rest, MAX_EDITED_TEXT)
 
     return EditedField(field=".".join(pointer_segments(difference["path"]))[:256], old=cut(old), new=cut(new))
 

@@ -141,7 +141,8 @@ def repeats_alert(record: ChangeRequest, index: int, changes: Iterable[ChangeReq
     finding = findings[index]
     if finding.object.startswith("Namespace/"):
         same = ((row, c) for c in changes for row in c.status.findings if _key(row) == _key(finding))
-        return any(_recording_order(*other) < _recording_order(finding, record) for other in same)
+        own = finding.first_seen, change_application(record)
+        return any((row.first_seen, change_application(c)) < own for row, c in same)
     owner = owner_of(finding)
     within = _ROLLOUT if owner != finding.object else timedelta()
     return any(
@@ -153,10 +154,6 @@ def repeats_alert(record: ChangeRequest, index: int, changes: Iterable[ChangeReq
 def owner_of(finding: FindingStatus) -> str:
     """Return the object of a finding, or the workload if it is about pods."""
     return finding.object.removeprefix(_PODS_OF)
-
-
-def _recording_order(finding: FindingStatus, record: ChangeRequest) -> tuple[datetime, str]:
-    return finding.first_seen, record.spec.unauthorized.application if record.spec.unauthorized else ""
 
 
 def finding_outcome(

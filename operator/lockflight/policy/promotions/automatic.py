@@ -180,8 +180,7 @@ def was_deployed_to(release: Release, environment: str, uids: Mapping[str, str])
 
 def is_active_or_succeeded(promotion: Promotion) -> bool:
     """Whether the promotion has not ended yet, or has succeeded."""
-    phase = promotion.status.phase
-    return phase is None or not phase.final or phase is Phase.SUCCEEDED
+    return not promotion.status.has_ended or promotion.status.phase is Phase.SUCCEEDED
 
 
 def upstream_passed(

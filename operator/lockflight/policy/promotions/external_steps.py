@@ -8,6 +8,7 @@ from lockflight.api.environment import Exit, ExternalVerification
 from lockflight.api.promotion import Action, Attestation, Promotion, PromotionStatus, StepStatus, VerificationStatus
 from lockflight.policy.approvals.decisions import attestations
 from lockflight.policy.approvals.rights import Rights
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.plans.model import PlannedStep
 from lockflight.policy.promotions.analysis.measuring import cancel_analysis
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -116,6 +117,6 @@ def _with_result(row: VerificationStatus, latest: Attestation | None, now: datet
         message = f"reported by {latest.by}{f': {latest.comment}' if latest.comment else ''}"
         return row.with_fields(state=latest.result, finished_at=now, message=message[:2048])
     if row.due_by is not None and now >= row.due_by:
-        message = f"role {row.role} reported no result by {row.due_by:%Y-%m-%d %H:%MZ}"
+        message = f"role {row.role} reported no result by {format_utc(row.due_by)}"
         return row.with_fields(state="Failed", finished_at=now, message=message)
     return row

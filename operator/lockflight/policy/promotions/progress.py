@@ -4,10 +4,11 @@ A "wave" is its deployment to one of several clusters, and ``execution.remediati
 """
 
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.common import FAR_AHEAD
 from lockflight.api.promotion import (
     Action,
     GateStatus,
@@ -36,7 +37,7 @@ def start_order(promotion: Promotion) -> tuple[datetime, int, str]:
 def execution_start(promotion: Promotion) -> datetime:
     """When it started to change the target; the latest possible time if it has not."""
     execution = promotion.status.execution
-    return execution.started_at if execution else datetime.max.replace(tzinfo=UTC)
+    return execution.started_at if execution else FAR_AHEAD
 
 
 def has_left_changes(promotion: Promotion) -> bool:

@@ -17,6 +17,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.history.helm import redeploys_current_release
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.promotions.precedence import is_abandoned, is_approved, rank_of
+from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
 from lockflight.policy.promotions.waves import is_between_clusters
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.drift.manifest_comparison import Drift
@@ -213,14 +214,11 @@ def _can_supersede(peer: Promotion, request: Request) -> bool:
     phase = peer.status.phase
     if phase is None:
         return False
-    if phase.final or phase in (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF):
+    if phase.final or phase in DEPLOYED_AND_WAITING:
         # The peer must have been deployed while this one waited. Otherwise, this one is a downgrade: see gate Version.
         arrived = peer.status.deployed_at
-        return (
-            phase in (Phase.SUCCEEDED, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
-            and arrived is not None
-            and (request.created_at or FAR_AHEAD) < arrived
-        )
+        has_stayed = phase is Phase.SUCCEEDED or not phase.final
+        return has_stayed and arrived is not None and (request.created_at or FAR_AHEAD) < arrived
     return _may_run(peer)
 
 

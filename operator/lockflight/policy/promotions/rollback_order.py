@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.promotion import OPEN_OUTCOMES, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.common.reachable import reachable
@@ -57,7 +57,7 @@ def is_moving(rollback: Promotion, now: datetime) -> bool:
     if rollback.status.has_ended or rollback.spec.abort or internal_error_of(rollback):
         return False
     if status.phase in (None, Phase.WAITING, Phase.ON_HOLD):
-        closed = (each for each in status.gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
+        closed = (each for each in status.gates if each.outcome not in OPEN_OUTCOMES)
         return all(each.reason in _NO_STOPS or has_opened(each, now) for each in closed)
     has_failed = status.execution is not None and status.execution.remediation is not None
     is_applied = status.deployed_at is not None and is_in_all_clusters(status)

@@ -146,6 +146,8 @@ def _parse_statement(payload: bytes) -> _Statement:
 
 # Evidence of one type, from the release's spec and status.
 
+_UNSTAMPED: Final = "somebody without a stamped identity"
+
 
 @dataclass(frozen=True, slots=True)
 class EvidenceStatus:
@@ -193,8 +195,12 @@ class _Entry:
         return isinstance(self.entry, Evidence)
 
     @property
+    def attestation(self) -> str | None:
+        return self.entry.attestation if isinstance(self.entry, EvidenceWord) else None
+
+    @property
     def who(self) -> str:
-        name = self.by or "somebody without a stamped identity"
+        name = self.by or _UNSTAMPED
         return f"{name}, who created the release," if self.claim else name
 
 
@@ -242,12 +248,8 @@ def attestations_to_verify(release: Release, spec: EnvironmentSpec) -> Iterator[
         return
     for kind in required_evidence(spec):
         for statement in _latest_entries(release, kind):
-            if (
-                isinstance(statement.entry, EvidenceWord)
-                and statement.entry.result == "Passed"
-                and statement.entry.attestation
-            ):
-                yield statement.entry.attestation
+            if statement.entry.result == "Passed" and statement.attestation:
+                yield statement.attestation
 
 
 def questions(release: Release, spec: EnvironmentSpec) -> Iterator[Question]:
@@ -268,10 +270,8 @@ def evidence_status(
 ) -> EvidenceStatus:
     """Evaluate evidence of type ``kind``: each author's latest entry counts, and one failure fails it."""
     latest = _standing_entries(release, kind, rights.persons)
-    if any(claim.type == kind and claim.result == "Failed" for claim in release.spec.evidence):
-        return EvidenceStatus(kind, failed_by="spec.evidence", final=True)
     if reporter := evidence_failed_by(release, kind):
-        return EvidenceStatus(kind, failed_by=reporter)
+        return EvidenceStatus(kind, failed_by=reporter, final=_failed_in_spec(release, kind))
     passed: list[str] = []
     waived: list[str] = []
     ignored: list[str] = []
@@ -307,24 +307,26 @@ def evidence_status(
 
 
 def _could_not_be_checked(statement: _Entry, signatures: Mapping[str, Signature]) -> bool:
-    attestation = statement.entry.attestation if isinstance(statement.entry, EvidenceWord) else None
-    signature = signatures.get(attestation or "")
+    signature = signatures.get(statement.attestation or "")
     return isinstance(signature, UntrustedSignature) and signature.is_error
 
 
 def evidence_failed_by(release: Release, kind: str) -> str:
     """Who reported a failure for this digest and has not replaced it with a reason; empty if nobody did."""
-    if any(claim.type == kind and claim.result == "Failed" for claim in release.spec.evidence):
+    if _failed_in_spec(release, kind):
         return "spec.evidence"
-    return next((_Entry(entry, entry.by or "", entry.groups).who for entry in standing_failures(release, kind)), "")
+    return next((each.by or _UNSTAMPED for each in standing_failures(release, kind)), "")
+
+
+def _failed_in_spec(release: Release, kind: str) -> bool:
+    return any(claim.type == kind and claim.result == "Failed" for claim in release.spec.evidence)
 
 
 def _missing_signature(
     release: Release, spec: EnvironmentSpec, statement: _Entry, signatures: Mapping[str, Signature], now: datetime
 ) -> str | None:
     """Why an entry lacks a required signature or carries an invalid one; None if it is fine."""
-    entry, rules = statement.entry, spec.entry
-    attestation = entry.attestation if isinstance(entry, EvidenceWord) else None
+    entry, rules, attestation = statement.entry, spec.entry, statement.attestation
     if attestation is None:
         return "did not sign it, as entry.signed requires" if rules and entry.type in (rules.signed or ()) else None
     if rules is None or rules.trust is None:
@@ -333,8 +335,7 @@ def _missing_signature(
 
 
 def _entry_expires(statement: _Entry, kind: str, signatures: Mapping[str, Signature], now: datetime) -> datetime | None:
-    attestation = statement.entry.attestation if isinstance(statement.entry, EvidenceWord) else None
-    signature = signatures.get(attestation) if attestation else None
+    signature = signatures.get(statement.attestation) if statement.attestation else None
     return signature_expires(signature, kind, now) if isinstance(signature, TrustedSignature) else None
 
 

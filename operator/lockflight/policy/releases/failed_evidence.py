@@ -22,14 +22,9 @@ _MAX_TEXT: Final = 1024
 # Evidence of a release.
 
 
-def standing_failures(release: Release, kind: str) -> tuple[EvidenceWord, ...]:
+def standing_failures(release: Release, kind: str) -> tuple[EvidenceFailure, ...]:
     """The reported failures of type ``kind`` that were not replaced, one for each account."""
-    standing = {
-        each.by or each.id: EvidenceWord(type=kind, result="Failed", by=each.by, url=each.details)
-        for each in failed_evidence(release)
-        if each.type == kind
-    }
-    return tuple(standing.values())
+    return tuple({each.by or each.id: each for each in failed_evidence(release) if each.type == kind}.values())
 
 
 def failed_evidence(release: Release) -> tuple[EvidenceFailure, ...]:

@@ -11,14 +11,14 @@ from enum import Enum, auto
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import TargetStatus
 from lockflight.api.next_steps import StepAction
-from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
+from lockflight.api.promotion import OPEN_OUTCOMES, Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.reachable import reachable
+from lockflight.policy.promotions.progress import failed_watch
 
 _VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 
@@ -157,13 +157,12 @@ def _is_wanted(promotion: Promotion) -> bool:
 
 
 def _has_passed(promotion: Promotion) -> bool:
-    watch = promotion.status.watch
-    return promotion.status.phase in _VERIFIED and not (watch is not None and watch.state is AnalysisState.FAILED)
+    return promotion.status.phase in _VERIFIED and failed_watch(promotion) is None
 
 
 def closed_gates(gates: Iterable[GateStatus]) -> list[GateStatus]:
     """Return the gates that keep a release from starting in its turn. The group's order takes care of Requires."""
-    closed = (each for each in gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
+    closed = (each for each in gates if each.outcome not in OPEN_OUTCOMES)
     return [each for each in closed if each.name != reasons.REQUIRES or each.reason == reasons.CANNOT_EVALUATE]
 
 

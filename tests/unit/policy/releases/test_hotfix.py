@@ -20,7 +20,7 @@ from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.queue import superseded_by
 from lockflight.policy.releases.base_release import wrong_base
 from lockflight.policy.releases.fixes.undoing import Build
-from lockflight.policy.releases.routes.hotfix import contains_hotfix, counts_as_hotfix
+from lockflight.policy.releases.routes.hotfix import counts_as_hotfix
 from lockflight.policy.releases.routes.route import route_of
 from tests.exploring import examples
 from tests.unit.policy.builders import (
@@ -409,7 +409,7 @@ def test_included_hotfixes_are_followed_even_with_a_cycle(rows: list[tuple[str, 
         reach = {n: reach[n].union(*(reach[m] for m in edges[n])) for n in NAMES}
     for one in known.values():
         assert Build(one, known).origin in known.values()
-        assert {n for n in NAMES if contains_hotfix(one, n, known)} == reach[one.metadata.name]
+        assert {n for n in NAMES if n in Build(one, known).names} == reach[one.metadata.name]
 
 
 TIERS = ("Integration", "SystemTest", "UAT", "Production")

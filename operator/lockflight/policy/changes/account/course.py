@@ -24,7 +24,7 @@ from lockflight.policy.audit.rule_edits import json_differences
 from lockflight.policy.changes.account.decisions import REPLACED, Act, End, Seen, decision_acts, review_acts
 from lockflight.policy.changes.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.changes.account.statements import Account
-from lockflight.policy.changes.account.way import describe_checks, describe_stage
+from lockflight.policy.changes.account.way import describe_checks, describe_stage, stage_label
 from lockflight.policy.changes.background.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
 from lockflight.policy.changes.revisions import covers_on_record
 from lockflight.policy.common.pointers import pointer_segments
@@ -221,23 +221,19 @@ def _asked_for_rollback(account: Account, use: Use) -> str:
     return rollback.by if rollback is not None and rollback.by else "see the audit trail"
 
 
-def _named(change: ChangeRequest, stage: StageResult, what: str) -> str:
-    return f"{what} ({stage.stack}/{stage.release})" if change.spec.releases else what
-
-
 def _of_stage(change: ChangeRequest, stage: StageResult, sign_offs: _SignOffs) -> Iterator[Act]:
     if stage.environment is None:
         own = [each for each in stage.checks if (each.by, each.at) == (stage.by, stage.at)]
         comment = ": ".join(filter(None, (stage.release, describe_checks(own, with_names=False))))
-        yield Act(_named(change, stage, "Built"), stage.by or "?", _seen(stage.at), comment=comment)
+        yield Act(stage_label(change, stage, "Built"), stage.by or "?", _seen(stage.at), comment=comment)
         for each in (each for each in stage.checks if each not in own and each.result not in _OUTSTANDING):
             comment = describe_checks([each], with_names=False)
-            yield Act(_named(change, stage, "Evidence"), each.by or LOCKFLIGHT, _seen(each.at), comment=comment)
+            yield Act(stage_label(change, stage, "Evidence"), each.by or LOCKFLIGHT, _seen(each.at), comment=comment)
         return
     who = _asked_by(stage) if stage.promotion else "?"
     what = "Another deployment to" if stage.environment in change.spec.environments else "Deployment to"
     ends = () if stage.checks and stage.result != "NotPassed" else (End(describe_stage(stage), None, is_use=True),)
-    yield Act(_named(change, stage, f"{what} {stage.environment}"), who, _seen(stage.at), ends=ends)
+    yield Act(stage_label(change, stage, f"{what} {stage.environment}"), who, _seen(stage.at), ends=ends)
     yield from _checks_of(change, stage, sign_offs)
 
 
@@ -247,12 +243,12 @@ def _checks_of(change: ChangeRequest, stage: StageResult, sign_offs: _SignOffs) 
     # What is still to come is nobody's act.
     for each in (each for each in stage.checks if each not in signed and each.result not in _OUTSTANDING):
         what, result = (
-            _named(change, stage, f"Tested in {stage.environment}"),
+            stage_label(change, stage, f"Tested in {stage.environment}"),
             describe_checks([each], with_names=False),
         )
         yield Act(what, each.by or LOCKFLIGHT, _seen(each.at), comment=result)
     what, entries = (
-        _named(change, stage, f"Signed off in {stage.environment}"),
+        stage_label(change, stage, f"Signed off in {stage.environment}"),
         sign_offs.get(stage.promotion_uid or ""),
     )
     if entries is None:

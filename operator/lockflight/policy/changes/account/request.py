@@ -11,7 +11,7 @@ from datetime import datetime, tzinfo
 from typing import Final
 
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangeRequest, Impact
+from lockflight.api.changerequest import ChangeRequest, Impact, Strategy
 from lockflight.api.common import ChangeType, RiskLevel
 from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.environment_rules import TemporaryAccess
@@ -19,7 +19,7 @@ from lockflight.api.history import EventType
 from lockflight.api.routes import RouteKind
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.changes.account.statements import Basic, Part, Statement, Weight, detail, key, moment, unusual
-from lockflight.policy.changes.background.text import Story, describe_strategy
+from lockflight.policy.changes.background.text import Story
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.removal_text import removal_effects, removal_noun, removal_verb
 from lockflight.policy.changes.review import stated_security_impact
@@ -52,6 +52,14 @@ _CONSEQUENCES: Final = {
     ConsequenceKind.KEEPS_RUNNING: "Goes on running",
     ConsequenceKind.STILL_RUNS: "Rolled back elsewhere",
 }
+_STRATEGIES: Final = {
+    Strategy.HELM_ROLLBACK: "Return to the release that ran before",
+    Strategy.UNINSTALL: "Uninstall the application",
+    Strategy.ROLL_FORWARD: "No way back: people fix it with a newer release",
+    Strategy.RESTORE: "People restore it from a backup",
+    Strategy.MANUAL: "People undo it by hand",
+}
+"""How a change is rolled back, for people who do not know Helm."""
 _ROUTES_OF_TYPES: Final = (RouteKind.STANDARD, RouteKind.EMERGENCY)
 _TAKEN_BACK: Final = (EventType.ROLLED_BACK, EventType.BACKED_OUT)
 
@@ -284,7 +292,7 @@ def way_back_statement(change: ChangeRequest, zone: tzinfo | None) -> Statement:
         return key(Part.WAY_BACK, "Rollback", NOT_STATED)
     until = f", until {moment(plan.until, zone)}" if plan.until else ""
     steps = (f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
-    return key(Part.WAY_BACK, "Rollback", f"{describe_strategy(plan.strategy)} ({plan.strategy}){until}", steps)
+    return key(Part.WAY_BACK, "Rollback", f"{_STRATEGIES[plan.strategy]} ({plan.strategy}){until}", steps)
 
 
 # Time

@@ -94,13 +94,15 @@ def checklist(
     for stage in stages:
         if stage.environment is None:
             built = f"by {stage.by or 'an unknown user'}{f' on {moment(stage.at, zone)}' if stage.at else ''}"
-            yield detail(Part.PEOPLE, _label(change, stage, "Built"), built)
+            yield detail(Part.PEOPLE, stage_label(change, stage, "Built"), built)
         if waived := [each for each in stage.checks if each.result == WAIVED]:
             names = ", ".join(each.name for each in waived)
-            yield unusual(Part.WAY, _label(change, stage, "Waived"), _describe_waivers(waived), f"{names} was waived")
+            yield unusual(
+                Part.WAY, stage_label(change, stage, "Waived"), _describe_waivers(waived), f"{names} was waived"
+            )
         if stage.environment is None and (failed := [each for each in stage.checks if each.result == "Failed"]):
             topic = f"{', '.join(dict.fromkeys(each.name for each in failed))} failed"
-            yield unusual(Part.WAY, _label(change, stage, "Failed evidence"), describe_checks(failed), topic)
+            yield unusual(Part.WAY, stage_label(change, stage, "Failed evidence"), describe_checks(failed), topic)
         # The change's own deployment is no stage on its way, unless it has had tests or sign-offs.
         if stage.promotion_uid in uses and not stage.checks:
             continue
@@ -112,7 +114,7 @@ def checklist(
             when = f"deployed {moment(stage.at, zone)}" if stage.at else "deployed"
             text += f" ({when}{', after this change was carried out' if _is_afterward(change, stage) else ''})"
         weight = Weight.KEY if is_key else Weight.DETAIL
-        yield Statement(Part.WAY, weight, _label(change, stage, place), text, result=stage.result)
+        yield Statement(Part.WAY, weight, stage_label(change, stage, place), text, result=stage.result)
     if story.sign_offs and not any(check.result == SIGNED_OFF for each in stages for check in each.checks):
         # An older operator has written the status, and the reader does not have the promotions.
         yield key(Part.WAY, "Sign-offs", ". ".join(story.sign_offs))
@@ -140,7 +142,8 @@ def _is_afterward(change: ChangeRequest, stage: StageResult) -> bool:
     return first_use is not None and stage.at is not None and stage.at > first_use
 
 
-def _label(change: ChangeRequest, stage: StageResult, label: str) -> str:
+def stage_label(change: ChangeRequest, stage: StageResult, label: str) -> str:
+    """The label, which in a bulk change names the release of the stage."""
     return f"{label} ({stage.stack}/{stage.release})" if change.spec.releases else label
 
 

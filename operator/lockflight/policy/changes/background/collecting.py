@@ -15,7 +15,7 @@ from typing import Final
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import FAR_AHEAD, StatedReason
+from lockflight.api.common import FAR_AHEAD, StatedReason, grouped
 from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent, StageResult
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -83,9 +83,7 @@ class BackgroundIndex:
         for change in filter(_has_something_to_tell, changes):
             for subject in subjects_of(change):
                 self._changes[subject].append(change)
-        self._promotions = defaultdict[ReleaseName, list[Promotion]](list)
-        for promotion in promotions:
-            self._promotions[promotion.metadata.namespace, promotion.spec.release_ref.name].append(promotion)
+        self._promotions = grouped(promotions, lambda each: (each.metadata.namespace, each.spec.release_ref.name))
 
     def history(
         self,

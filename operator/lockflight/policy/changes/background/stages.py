@@ -11,7 +11,7 @@ from typing import Final, Literal
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import LONG_AGO
+from lockflight.api.common import LONG_AGO, shortened
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.release import DeploymentRecord, Release
@@ -102,9 +102,7 @@ def _with_fewer_checks(stage: StageResult, limit: int) -> StageResult:
 
 
 def _with_short_comment(check: CheckResult) -> CheckResult:
-    if check.comment is None or len(check.comment) <= _MAX_STORED_COMMENT:
-        return check
-    return check.with_fields(comment=f"{check.comment[: _MAX_STORED_COMMENT - 1]}…")
+    return check.with_fields(comment=shortened(check.comment, _MAX_STORED_COMMENT)) if check.comment else check
 
 
 def _check(name: str, result: str, by: str | None, at: datetime | None, *comments: str | None) -> CheckResult:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, tzinfo
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest, Strategy
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import ChangeHistory, EventType, HistoryEvent
@@ -44,13 +44,6 @@ _TITLES: Final = {
     EventType.UNREADABLE: "Something may speak against it",
 }
 _OUTCOMES: Final = {"WithIssues": "with issues", "BackedOut": "as backed out", "Failed": "as failed"}
-_STRATEGIES: Final = {
-    Strategy.HELM_ROLLBACK: "Return to the release that ran before",
-    Strategy.UNINSTALL: "Uninstall the application",
-    Strategy.ROLL_FORWARD: "No way back: people fix it with a newer release",
-    Strategy.RESTORE: "People restore it from a backup",
-    Strategy.MANUAL: "People undo it by hand",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,8 +231,3 @@ def _state_of_inherited(change: ChangeRequest, event: HistoryEvent) -> Iterator[
         for deferral in all_deferrals(change):
             if (deferral.change, deferral.entry.comment) == said and deferral.by == event.by:
                 yield f"ended here by {deferral.ended_by}" if deferral.ended_by else "binding here"
-
-
-def describe_strategy(strategy: Strategy) -> str:
-    """How a change is rolled back, for people who do not know Helm."""
-    return _STRATEGIES[strategy]

@@ -4,7 +4,7 @@ A canary is a Rollout of Argo Rollouts or a Canary of Flagger, which shifts traf
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.canaries import (
@@ -16,7 +16,7 @@ from lockflight.api.canaries import (
     CanaryState,
     CanaryStatus,
 )
-from lockflight.api.common import Manifest, duration_field, parse_duration
+from lockflight.api.common import LONG_AGO, Manifest, duration_field, parse_duration
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.promotion import Attestation, Promotion
 from lockflight.api.schema import at
@@ -84,7 +84,7 @@ def judge(canary: CanaryStatus, live: Mapping[Ref, Manifest], goal: Goal, starte
         return Progress(CanaryState.ABORTED, "it does not exist")
     if canary.state not in (CanaryState.PENDING, CanaryState.COMPLETED):
         # It was seen to run, so a failure is not left from an earlier deployment, whatever the controller's clock says.
-        started_at = datetime.min.replace(tzinfo=UTC)
+        started_at = LONG_AGO
     return (rollouts.judge if is_rollout(obj) else flagger.judge)(obj, live, goal, started_at)
 
 

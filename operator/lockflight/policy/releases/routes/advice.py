@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Final
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import Replacement, RouteKind
@@ -20,7 +21,7 @@ from lockflight.policy.history.migrations import fix_step
 from lockflight.policy.promotions.gate_input import Destination, GateInput
 from lockflight.policy.releases.base_release import is_behind_production, running_in_production, wrong_base
 from lockflight.policy.releases.build_steps import edit_rules, restore_base
-from lockflight.policy.releases.routes.asked import AskedRoute, requested_route
+from lockflight.policy.releases.routes.asked import AskedRoute, needs_base, requested_route
 from lockflight.policy.releases.routes.expected import destination_name, is_built_for_a_route, lacks_only_a_change
 from lockflight.policy.releases.routes.replacement import (
     current_train,
@@ -50,21 +51,19 @@ def how_to_raise(s: GateInput, now: datetime) -> str | None:
 
 def unless_route_is_granted(verdict: Verdict, s: GateInput, route: Route) -> Verdict:
     """Point a closed verdict to the change that asks for another route, which would make this gate irrelevant."""
-    release, request = s.release, route.request
-    if request is None or verdict.open:
+    if route.request is None or verdict.open:
         return verdict
-    asking = (
-        each
-        for each in (*s.objects.changes, *s.objects.route_changes)
-        if requested_route(each, release) is request.kind
-    )
-    return verdict if (change := next(asking, None)) is None else verdict.behind(change)
+    return verdict if (change := next(_asking_for(s, route.request.kind), None)) is None else verdict.behind(change)
+
+
+def _asking_for(s: GateInput, kind: RouteKind) -> Iterator[ChangeRequest]:
+    return (each for each in (*s.objects.changes, *s.objects.route_changes) if requested_route(each, s.release) is kind)
 
 
 def how_to_replace(s: GateInput, now: datetime) -> str | None:
     """Return how a release that was built after a cut-off still gets on that train; None if it cannot."""
-    for release, destination, place in _places_to_take(s, now):
-        command = change_command(release, destination.effective.name)
+    for destination, place in _places_to_take(s, now):
+        command = change_command(s.release, destination.effective.name)
         if destination.unused_change is not None:
             command = f"lockflight -n {s.stack} change edit {destination.unused_change}"
         return (
@@ -76,16 +75,15 @@ def how_to_replace(s: GateInput, now: datetime) -> str | None:
 
 def place_to_take(s: GateInput, now: datetime) -> Replacement | None:
     """Return the place on an earlier train that a change of the release could ask for."""
-    return next((place for _, _, place in _places_to_take(s, now)), None)
+    return next((place for _, place in _places_to_take(s, now)), None)
 
 
-def _places_to_take(s: GateInput, now: datetime) -> Iterator[tuple[Release, Destination, Replacement]]:
-    release = s.release
-    if s.objects.route_changes or is_built_for_a_route(release):
+def _places_to_take(s: GateInput, now: datetime) -> Iterator[tuple[Destination, Replacement]]:
+    if s.objects.route_changes or is_built_for_a_route(s.release):
         return
     for destination in (each for each in s.objects.destinations if each.routes.replacement_approvals):
-        if (place := _place_to_take(s, release, destination, now)) is not None:
-            yield release, destination, place
+        if (place := _place_to_take(s, s.release, destination, now)) is not None:
+            yield destination, place
 
 
 def _place_to_take(s: GateInput, release: Release, destination: Destination, now: datetime) -> Replacement | None:
@@ -169,15 +167,9 @@ def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -
     change does not confirm the hotfix, or the rules lack the route.
     """
     release = inputs.release
-    needs_base = asked.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or release.spec.type is ReleaseType.HOTFIX
-    if needs_base and release.spec.based_on is not None and wrong_base(inputs) is not None:
+    if needs_base(asked.kind, release) and release.spec.based_on is not None and wrong_base(inputs) is not None:
         return closed.opened_by(step_to_right_base(inputs))
-    asking = (
-        each
-        for each in (*inputs.objects.changes, *inputs.objects.route_changes)
-        if requested_route(each, release) is asked.kind
-    )
-    if (change := next((each for each in asking if each.is_open), None)) is None:
+    if (change := next((each for each in _asking_for(inputs, asked.kind) if each.is_open), None)) is None:
         return closed.opened_by(raise_for_route(release, destination_name(inputs) or inputs.effective.name))
     route = AskedRoute.of(inputs, change, is_own=change is inputs.change)
     if route is not None and route.obstacle is not None and asked.problem == route.obstacle:

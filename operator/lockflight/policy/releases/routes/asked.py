@@ -159,6 +159,11 @@ def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None
     return RouteKind.VALUES if release.spec.type is ReleaseType.CONFIG else None
 
 
+def needs_base(kind: RouteKind, release: Release) -> bool:
+    """Return whether the release only gets that route if it is based on what production runs."""
+    return kind in (RouteKind.HOTFIX, RouteKind.VALUES) or release.spec.type is ReleaseType.HOTFIX
+
+
 def goes_back(s: PartialInput, release: Release) -> bool:
     """Return whether the promotion, or the one that a change is for, returns to an earlier release.
 

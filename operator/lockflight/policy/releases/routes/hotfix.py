@@ -16,6 +16,7 @@ from lockflight.api.releasecalendar import DEFAULT_BACK_MERGE, HotfixCount, Rele
 from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.common.commands import create_release_command
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.releases.fixes.undoing import Build
 from lockflight.policy.releases.routes.route import route_of
@@ -34,11 +35,6 @@ def hotfix_approvals(change: ChangeRequest, calendars: Iterable[ReleaseCalendar 
     return merge_role_counts(
         calendar.spec.hotfix.approvals for calendar in calendars if calendar and calendar.spec.hotfix
     )
-
-
-def contains_hotfix(release: Release, hotfix: str, releases: Mapping[str, Release]) -> bool:
-    """Return whether ``release`` declares to contain the hotfix, directly or through the releases that it includes."""
-    return hotfix in Build(release, releases).names
 
 
 # Merging hotfixes back
@@ -119,12 +115,12 @@ def back_merged_condition(hotfix: Release, now: datetime) -> Condition | None:
         )
     elif merge_status.due_by is not None and now >= merge_status.due_by:
         reason = reasons.BACK_MERGE_OVERDUE
-        due = _utc(merge_status.due_by)
+        due = format_utc(merge_status.due_by)
         message = f"no later release contains this hotfix (due {due}): merge it, then {_command(hotfix)}"
     else:
         reason, until = (
             reasons.BACK_MERGE_DUE,
-            f" by {_utc(merge_status.due_by)}" if merge_status.due_by is not None else "",
+            f" by {format_utc(merge_status.due_by)}" if merge_status.due_by is not None else "",
         )
         message = f"no later release contains this hotfix yet: merge it{until}, then {_command(hotfix)}"
     return condition(
@@ -153,9 +149,7 @@ def _first_release_with(hotfix: Release, releases: Mapping[str, Release]) -> str
     candidates = [
         (version_order(r.spec.version), r.metadata.name)
         for r in releases.values()
-        if r.spec.type in _SCHEDULED
-        and version_order(r.spec.version) > own_order
-        and contains_hotfix(r, name, releases)
+        if r.spec.type in _SCHEDULED and version_order(r.spec.version) > own_order and name in Build(r, releases).names
     ]
     return min(candidates)[1] if candidates else None
 
@@ -163,7 +157,3 @@ def _first_release_with(hotfix: Release, releases: Mapping[str, Release]) -> str
 def _command(hotfix: Release) -> str:
     meta = hotfix.metadata
     return f"{create_release_command(meta.namespace, hotfix.spec.application)} --includes {meta.name}"
-
-
-def _utc(when: datetime) -> str:
-    return f"{when:%Y-%m-%d %H:%MZ}"

@@ -29,7 +29,13 @@ from lockflight.policy.common.digests import change_digest
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.promotions.gate_input import Assumption, EffectiveEnvironment, PartialInput, once_per_input
 from lockflight.policy.releases.base_release import wrong_base
-from lockflight.policy.releases.routes.asked import AskedRoute, goes_back, has_only_new_values, is_production
+from lockflight.policy.releases.routes.asked import (
+    AskedRoute,
+    goes_back,
+    has_only_new_values,
+    is_production,
+    needs_base,
+)
 from lockflight.policy.releases.routes.replacement import first_place, why_it_cannot_replace
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.rules.tightening import emergency_terms
@@ -253,8 +259,7 @@ def _why_unusable(request: _Request) -> str | None:
         return f"change {name} is for another release"
     if change.metadata.creator is None or lacks_submission(change, request.s.observed.rights.persons):
         return f"no person has submitted change {name}"
-    needs_base = request.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or request.release.spec.type is ReleaseType.HOTFIX
-    return wrong_base(request.s) if needs_base else None
+    return wrong_base(request.s) if needs_base(request.kind, request.release) else None
 
 
 def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:

@@ -18,9 +18,6 @@ lazy from lockflight.policy.releases.failed_evidence import failed_evidence
 if TYPE_CHECKING:
     from lockflight.api.changerequest import ChangeRequest
     from lockflight.api.release import Boarded, Release
-if TYPE_CHECKING:
-    from lockflight.api.promotion import Promotion
-    from lockflight.api.release import Release
 
 
 def takes_train(release: Release) -> bool:
@@ -106,8 +103,7 @@ def describe_route(release: Release | None, promotion: Promotion | None, *, is_a
     Old versions recorded no route, so the train is named only for an open promotion, or for a way that ``is_ahead``.
     """
     if promotion is not None:
-        route, phase = promotion.status.route, promotion.status.phase
-        has_ended = phase is not None and phase.final
+        route, has_ended = promotion.status.route, promotion.status.has_ended
         if route is not None and has_ended and route.requested and route.kind is RouteKind.TRAIN and not route.change:
             # The message says what to do for the other route, which may have been done since.
             return "the usual one, because the one that was asked for was not permitted at the time"
