@@ -145,9 +145,10 @@ async def _without_renamed(
 ) -> tuple[ImmutableChange, ...]:
     """Leave out the objects whose name contains the revision number, because Helm creates new ones instead.
 
-    Plans use the number 1 even for an upgrade, so that their digests do not depend on what runs.
+    Plans use the number 1 even for an upgrade, so that their digests do not depend on what runs. A stored
+    revision that a rollback restores has no chart, and keeps its names.
     """
-    if not any(_NUMBER.search(change.object) for change in changes):
+    if component.name not in planned.charts or not any(_NUMBER.search(change.object) for change in changes):
         return tuple(changes)
     try:
         installed = await asyncio.to_thread(lambda: planned.approved[component.name].of(1).planned)

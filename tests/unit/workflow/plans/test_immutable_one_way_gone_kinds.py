@@ -123,6 +123,14 @@ async def test_an_object_without_a_number_is_reported_although_the_chart_omits_i
     assert await target.changes() == REFUSED
 
 
+async def test_a_rollback_to_a_stored_revision_reports_an_object_with_a_number_in_its_name() -> None:
+    target = Upgrade(deployment("s3", selector="b"), replace=["Deployment/s3"])
+    target.runs(deployment("s3"))
+    planned = replace(await target.planned(target.made), charts={}, rendered_with={})
+    found = await find_immutable_changes(target.deps, target.made, planned, target.revisions, fresh=True, rollback=True)
+    assert [(each.object, each.replacement) for each in found] == [("Deployment/s3", "Allowed")]
+
+
 async def test_what_cannot_be_read_or_tried_is_no_obstacle() -> None:
     target = Upgrade(NEW)
     target.runs(OLD, readable=False)
