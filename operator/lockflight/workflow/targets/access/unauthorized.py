@@ -169,11 +169,13 @@ async def _record_annotated_changes(deps: Deps, namespace: TargetNamespace, befo
     The annotation is read from the API server: people may change the guard again meanwhile, and the store may still
     have changes that are already recorded.
     """
-    recorded = 0
+    recorded: tuple[GuardChange, ...] = ()
     while (current := await deps.target.namespace(namespace.name)) is not None and current.guard_changed:
         changes = tuple(recorded_guard_changes(current.guard_changed))
-        await _record_guard_changes(deps, current, before, changes[recorded:])
-        recorded = len(changes)
+        # The annotation has either grown, or was cleared and begins anew.
+        new = changes[len(recorded) :] if changes[: len(recorded)] == recorded else changes
+        await _record_guard_changes(deps, current, before, new)
+        recorded = changes
         if _has_unreadable_environment(deps, current):
             break
         await _record_closed_sessions(deps, current)

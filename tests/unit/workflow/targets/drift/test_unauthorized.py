@@ -157,6 +157,20 @@ async def test_a_change_of_the_guard_during_the_recording_is_recorded_too_and_on
     assert [each.changed_by for each in scene.change().status.findings] == ["eve", "mal"]
 
 
+async def test_a_change_of_the_guard_right_after_the_annotation_was_cleared_is_recorded(monkeypatch):
+    async def forget_and_change_again(name, expected):
+        monkeypatch.undo()
+        await scene.cluster.forget_guard_changes(name, expected)
+        changed = {"guard_changed": "mal\t+writer=mal", "settings": BOUND | {"writer=eve", "writer=mal"}}
+        scene.cluster.namespaces[API] = replace(scene.cluster.namespaces[API], **changed)
+
+    scene = Scene()
+    scene.namespace(guard_changed=ADDED, settings=BOUND | {"writer=eve"})
+    monkeypatch.setattr(scene.cluster, "forget_guard_changes", forget_and_change_again)
+    await reconcile_guard_changes(scene.deps, API)
+    assert [each.changed_by for each in scene.change().status.findings] == ["eve", "mal"]
+
+
 async def test_a_namespace_that_is_created_again_is_not_compared_with_the_deleted_one():
     scene = Scene()
     namespace = scene.namespace(settings=BOUND, guard_changed=ADDED)
