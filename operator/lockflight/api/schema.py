@@ -61,6 +61,17 @@ def map_at(value: Any, *path: str) -> Mapping[str, Any]:
     return found if isinstance(found, Mapping) else {}
 
 
+def list_at(value: Any, *path: str) -> list[Any]:
+    """The list at this path; empty if it is absent, or of another type."""
+    found = at(value, *path)
+    return found if isinstance(found, list) else []
+
+
+def maps_at(value: Any, *path: str) -> list[Mapping[str, Any]]:
+    """The objects in the list at this path, without items of other types."""
+    return [each for each in list_at(value, *path) if isinstance(each, Mapping)]
+
+
 def annotation(obj: Mapping[str, Any], key: str) -> str:
     """An annotation of a Kubernetes object; empty if it is absent."""
     return text_at(obj, "metadata", "annotations", key)

@@ -14,6 +14,7 @@ from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECR
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_account
+from lockflight.api.schema import list_at, maps_at
 from lockflight.policy.plans.cluster_scoped import ClusterScope, cluster_scoped, group_of, resource_name, resources_of
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.plans.placement import further_namespace, qualified_name
@@ -39,7 +40,7 @@ def wildcard_role(obj: Manifest) -> str | None:
         return None
     if obj.get("kind") in ("RoleBinding", "ClusterRoleBinding"):
         return ADMINISTRATOR if bound_role(obj) == ADMINISTRATOR else None
-    if obj.get("aggregationRule") or any(map(_is_unlimited, entries(obj, "rules"))):
+    if obj.get("aggregationRule") or any(map(_is_unlimited, maps_at(obj, "rules"))):
         return f"{obj.get('kind')}/{qualified_name(obj, '')}"
     return None
 
@@ -50,16 +51,9 @@ def bound_role(binding: Manifest) -> str:
     return f"{role.get('kind')}/{role.get('name')}" if isinstance(role, Mapping) else ""
 
 
-def entries(obj: Manifest, field: str) -> list[Manifest]:
-    """The objects in a list field, such as rules or subjects. Charts also render null and other types there."""
-    members = obj.get(field)
-    return [member for member in members if isinstance(member, Mapping)] if isinstance(members, list) else []
-
-
 def texts(rule: Manifest, field: str) -> list[str]:
     """The texts in a list field of a rule. The API server reads null in it as an empty text."""
-    members = rule.get(field)
-    return ["" if member is None else str(member) for member in members] if isinstance(members, list) else []
+    return ["" if member is None else str(member) for member in list_at(rule, field)]
 
 
 def _is_unlimited(rule: Manifest) -> bool:
@@ -112,10 +106,10 @@ def rbac_refusal(obj: Manifest, target: str, operator: str = "") -> str | None:
         return None
     title = f"{obj.get('kind')} {qualified_name(obj, target)}"
     if obj.get("kind") not in ("RoleBinding", "ClusterRoleBinding"):
-        impersonated = (name for rule in entries(obj, "rules") for name in _impersonated(rule) if name)
+        impersonated = (name for rule in maps_at(obj, "rules") for name in _impersonated(rule) if name)
         users = [name for name in impersonated if name == operator or _OWN_USERS.fullmatch(name)]
         return f"{title} allows impersonation of {', '.join(users)}, which no chart may" if users else None
-    subjects = entries(obj, "subjects")
+    subjects = maps_at(obj, "subjects")
     if subjects and re.search(IMPERSONATION_ROLES, bound_role(obj).partition("/")[2]):
         return f"{title} binds a role of Lockflight, which no chart may"
     others = ", ".join(_subject_name(each) for each in subjects if target and not _may_be_bound(each, obj, target))

@@ -25,7 +25,7 @@ from lockflight.policy.plans.hooks import (
     as_helm_hook,
     hook_events,
     is_hook,
-    name_of,
+    title_of,
     with_helm_hooks,
 )
 from lockflight.policy.plans.images import images_of
@@ -154,11 +154,11 @@ def _mismatch(
     if (difference := approved.find_difference(compared, namespace, revision)) is None:
         return next(_other_replicas(planned, compared), None)
     for obj, field, rendered, running in approved.differing_fields(compared, revision):
-        return Mismatch(f"{_title(obj)} differs in {field}", obj, rendered, running)
+        return Mismatch(f"{title_of(obj)} differs in {field}", obj, rendered, running)
     lasting = (obj for obj in planned if not is_hook(obj) and not is_definition(obj))
     on_one_side = {
-        "the chart does not render": [_title(obj) for obj in compared if identity_of(obj) not in known],
-        "only the chart has": [_title(obj) for obj in lasting if identity_of(obj) not in by_identity],
+        "the chart does not render": [title_of(obj) for obj in compared if identity_of(obj) not in known],
+        "only the chart has": [title_of(obj) for obj in lasting if identity_of(obj) not in by_identity],
     }
     summary = ", and ".join(f"{side} {join_names(names, 3)}" for side, names in on_one_side.items() if names)
     return Mismatch(summary or str(difference))
@@ -172,15 +172,11 @@ def _other_replicas(planned: Sequence[Manifest], recorded: Sequence[Manifest]) -
     counts = {_place(obj): (obj.get("spec") or {}).get("replicas") for obj in workloads}
     for obj in (obj for obj in recorded if _place(obj) in counts):
         if (rendered := counts[_place(obj)]) != (running := (obj.get("spec") or {}).get("replicas")):
-            yield Mismatch(f"{_title(obj)} differs in spec.replicas", obj, rendered, running)
+            yield Mismatch(f"{title_of(obj)} differs in spec.replicas", obj, rendered, running)
 
 
 def _place(obj: Manifest) -> tuple[str, ...]:
     return (*identity_of(obj), str(obj["metadata"].get("namespace") or ""))
-
-
-def _title(obj: Manifest) -> str:
-    return f"{obj['kind']} {name_of(obj)}"
 
 
 def lost_hooks(objects: Iterable[Manifest]) -> str | None:
@@ -190,9 +186,9 @@ def lost_hooks(objects: Iterable[Manifest]) -> str | None:
         return None
     first = as_helm_hook(hooks[0])["metadata"]["annotations"]
     lacking = ", ".join(f'{key}: "{value}"' for key, value in first.items() if key.startswith("helm.sh/hook"))
-    remedy = f"add the annotations {lacking} to {_title(hooks[0])}" if lacking else f"remove {_title(hooks[0])}"
+    remedy = f"add the annotations {lacking} to {title_of(hooks[0])}" if lacking else f"remove {title_of(hooks[0])}"
     return (
-        f"only Argo CD runs {join_names(map(_title, hooks), 5)} as a hook, and Helm would apply that with all other "
+        f"only Argo CD runs {join_names(map(title_of, hooks), 5)} as a hook, and Helm would apply that with all other "
         f"objects: {remedy} in the chart, sync it, and draft the release again. Or keep Argo CD as the deployer"
     )
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest, grouped
 from lockflight.policy.common.numbers import is_same_number
+from lockflight.policy.plans.cluster_scoped import group_of
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.placement import further_namespace
 from lockflight.policy.plans.same_text import is_same_text
@@ -295,8 +296,7 @@ def pairs_of(planned: Objects, again: Objects) -> Mapping[_Identity, Sequence[Pa
 def identity_of(obj: Manifest) -> tuple[str, str, str]:
     """API group, kind, and name."""
     meta = obj.get("metadata") or {}
-    group = str(obj.get("apiVersion", "")).rpartition("/")[0]
-    return group, str(obj.get("kind", "")), str(meta.get("name") or meta.get("generateName") or "")
+    return group_of(obj), str(obj.get("kind", "")), str(meta.get("name") or meta.get("generateName") or "")
 
 
 def _may_become(pairs: Sequence[Pair], obj: Manifest, revision: int) -> bool:

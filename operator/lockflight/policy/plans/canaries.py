@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
-from lockflight.api.schema import at
+from lockflight.api.schema import at, list_at
 from lockflight.policy.plans.model import PlannedCanary
 from lockflight.policy.targets.drift.canary_objects import is_canary, is_rollout, workload_of
 
@@ -54,11 +54,11 @@ def _flagger_has_analysis(canary: Manifest) -> bool:
 
 
 def _rollout_has_analysis(strategy: Any) -> bool:
-    steps = _items(at(strategy, "canary", "steps"))
+    steps = list_at(strategy, "canary", "steps")
     analyses = [at(each, "analysis") for each in (at(strategy, "canary"), *steps)]
     analyses += [at(strategy, "blueGreen", name) for name in ("prePromotionAnalysis", "postPromotionAnalysis")]
     # A dry run of all metrics never fails.
-    counted = (each for each in analyses if {"metricName": ".*"} not in _items(at(each, "dryRun")))
+    counted = (each for each in analyses if {"metricName": ".*"} not in list_at(each, "dryRun"))
     return any(counted) or any(at(step, "experiment", "analyses") for step in steps)
 
 
@@ -69,7 +69,7 @@ def flagger_analysis(canary: Manifest) -> Any:
 
 def flagger_webhooks(canary: Manifest, *types: str) -> Sequence[str]:
     """The names of a Canary's webhooks of these types."""
-    webhooks = _items(at(flagger_analysis(canary), "webhooks"))
+    webhooks = list_at(flagger_analysis(canary), "webhooks")
     return [str(at(each, "name")) for each in webhooks if (at(each, "type") or "rollout") in types]
 
 
@@ -84,7 +84,7 @@ def flagger_weights(canary: Manifest) -> Sequence[int]:
     if _count(at(analysis, "iterations")):
         return ()
     step, last = _count(at(analysis, "stepWeight")), min(_count(at(analysis, "maxWeight")) or 100, 100)
-    return range(step, last + step, step) if step else [_count(each) for each in _items(at(analysis, "stepWeights"))]
+    return range(step, last + step, step) if step else [_count(each) for each in list_at(analysis, "stepWeights")]
 
 
 def flagger_steps(canary: Manifest) -> int:
@@ -99,7 +99,7 @@ def _flagger_seconds(canary: Manifest) -> float:
 
 def _rollout_seconds(rollout: Manifest, objects: Sequence[Manifest]) -> float:
     """Estimate a Rollout's duration, without manual pauses and analyses from templates outside of the component."""
-    steps = _items(at(rollout, "spec", "strategy", "canary", "steps"))
+    steps = list_at(rollout, "spec", "strategy", "canary", "steps")
     blue_green = at(rollout, "spec", "strategy", "blueGreen")
     waits = [at(step, kind, "duration") for step in steps for kind in ("pause", "experiment")]
     analyses = [at(step, "analysis") for step in steps]
@@ -109,11 +109,11 @@ def _rollout_seconds(rollout: Manifest, objects: Sequence[Manifest]) -> float:
 
 
 def _analysis_seconds(analysis: Any, objects: Sequence[Manifest]) -> float:
-    names = [at(template, "templateName") for template in _items(at(analysis, "templates"))]
+    names = [at(template, "templateName") for template in list_at(analysis, "templates")]
     templates = (
         obj for obj in objects if obj.get("kind") == "AnalysisTemplate" and at(obj, "metadata", "name") in names
     )
-    metrics = (metric for template in templates for metric in _items(at(template, "spec", "metrics")))
+    metrics = (metric for template in templates for metric in list_at(template, "spec", "metrics"))
     return max(
         (
             _seconds(at(metric, "initialDelay")) + _seconds(at(metric, "interval")) * _count(at(metric, "count"))
@@ -131,7 +131,3 @@ def _seconds(duration: object) -> float:
 
 def _count(value: object) -> int:
     return int(str(value)) if re.fullmatch("[0-9]{1,9}", str(value)) else 0
-
-
-def _items(value: object) -> Sequence[Any]:
-    return value if isinstance(value, list) else ()

@@ -4,7 +4,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from lockflight.api.common import GROUP
+from lockflight.api.common import GROUP, Manifest
+from lockflight.api.schema import at, maps_at
 
 ClusterKinds = Mapping[tuple[str, str], str]
 """Cluster-scoped kinds that a cluster has: the resource, by API version and kind."""
@@ -117,13 +118,9 @@ def belongs_to_lockflight(obj: Mapping[str, Any]) -> bool:
 def defined_apis(objects: Iterable[Mapping[str, Any]]) -> frozenset[str]:
     """The APIs that CustomResourceDefinitions add, as in ``.Capabilities.APIVersions``: with and without kind."""
     found: set[str] = set()
-    for obj in objects:
-        spec = obj.get("spec")
-        if obj.get("kind") != "CustomResourceDefinition" or not isinstance(spec, Mapping):
-            continue
-        names, versions = spec.get("names"), spec.get("versions")
-        for version in versions if isinstance(versions, list) else ():
-            if isinstance(version, Mapping) and version.get("served") and isinstance(names, Mapping):
+    for spec, names in _specs_of_definitions(objects):
+        for version in maps_at(spec, "versions"):
+            if version.get("served"):
                 api_version = f"{spec.get('group')}/{version.get('name')}"
                 found |= {api_version, f"{api_version}/{names.get('kind')}"}
     return frozenset(found)
@@ -131,11 +128,12 @@ def defined_apis(objects: Iterable[Mapping[str, Any]]) -> frozenset[str]:
 
 def definitions(objects: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, str, str, str]]:
     """Group, kind, plural, and scope of the kinds in CustomResourceDefinitions."""
+    for spec, names in _specs_of_definitions(objects):
+        group, scope = str(spec.get("group", "")), str(spec.get("scope", ""))
+        yield group, str(names.get("kind", "")), str(names.get("plural", "")), scope
+
+
+def _specs_of_definitions(objects: Iterable[Manifest]) -> Iterator[tuple[Manifest, Manifest]]:
     for obj in objects:
-        spec = obj.get("spec")
-        if obj.get("kind") != "CustomResourceDefinition" or not isinstance(spec, Mapping):
-            continue
-        names = spec.get("names")
-        if isinstance(names, Mapping):
-            group, scope = str(spec.get("group", "")), str(spec.get("scope", ""))
-            yield group, str(names.get("kind", "")), str(names.get("plural", "")), scope
+        if obj.get("kind") == "CustomResourceDefinition" and isinstance(names := at(obj, "spec", "names"), Mapping):
+            yield obj["spec"], names

@@ -12,7 +12,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.replacing import NEVER_REPLACED
-from lockflight.api.schema import at, map_at
+from lockflight.api.schema import at, list_at, map_at
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.placement import qualified_name
 
@@ -110,9 +110,7 @@ def keys_digest(obj: Manifest) -> str | None:
 
 def claim_templates(obj: Manifest) -> tuple[str, ...]:
     """The names of the volumeClaimTemplates of a StatefulSet; none for any other object."""
-    templates = at(obj, "spec", "volumeClaimTemplates") if obj.get("kind") == "StatefulSet" else None
-    if not isinstance(templates, list):
-        return ()
+    templates = list_at(obj, "spec", "volumeClaimTemplates") if obj.get("kind") == "StatefulSet" else ()
     return tuple(str(at(template, "metadata", "name")) for template in templates)
 
 

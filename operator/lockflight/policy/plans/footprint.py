@@ -16,13 +16,13 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
-from lockflight.api.schema import map_at
+from lockflight.api.schema import list_at, map_at, maps_at
 from lockflight.policy.common.numbers import rounded
-from lockflight.policy.common.pointers import shorten_path
+from lockflight.policy.common.pointers import shorten_path, to_pointer
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
 from lockflight.policy.plans.approved_objects import pairs_of
 from lockflight.policy.plans.canaries import planned_canaries
-from lockflight.policy.plans.cluster_scoped import ClusterScope
+from lockflight.policy.plans.cluster_scoped import ClusterScope, group_of
 from lockflight.policy.plans.hooks import Objects, hook_events, is_hook, name_of, with_name
 from lockflight.policy.plans.images import images_of, other_images, repository_of
 from lockflight.policy.plans.model import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
@@ -63,13 +63,13 @@ def _host_access_of(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     for field in ("hostNetwork", "hostPID", "hostIPC"):
         if spec.get(field):
             yield field, True
-    for volume in _maps(spec.get("volumes")):
+    for volume in maps_at(spec, "volumes"):
         if volume.get("hostPath") is not None:
             yield "host path", volume["hostPath"]
-    if map_at(map_at(spec.get("securityContext")).get("windowsOptions")).get("hostProcess"):
+    if map_at(spec, "securityContext", "windowsOptions").get("hostProcess"):
         yield "host process", True
     for kind in ("containers", "initContainers", "ephemeralContainers"):
-        for container in _maps(spec.get(kind)):
+        for container in maps_at(spec, kind):
             context = map_at(container.get("securityContext"))
             if context.get("privileged"):
                 yield "privileged container", container.get("name")
@@ -77,19 +77,13 @@ def _host_access_of(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
                 yield "host process", container.get("name")
             if context.get("procMount") not in (None, "", "Default"):
                 yield "unmasked /proc", container.get("name")
-            added = map_at(context.get("capabilities")).get("add")
-            names = {str(each).upper().removeprefix("CAP_") for each in added} if isinstance(added, list) else set()
+            names = {str(each).upper().removeprefix("CAP_") for each in list_at(context, "capabilities", "add")}
             if names - _HARMLESS:
                 yield "added capabilities", sorted(names - _HARMLESS)
 
 
-def _maps(value: Any) -> list[Mapping[str, Any]]:
-    return [each for each in value if isinstance(each, Mapping)] if isinstance(value, list) else []
-
-
 def _digest(details: list[Any]) -> str:
-    text = json.dumps(sorted(json.dumps(each, sort_keys=True, default=str) for each in details))
-    return hashlib.blake2b(text.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
+    return _text_digest(json.dumps(sorted(json.dumps(each, sort_keys=True, default=str) for each in details)))
 
 
 _VERSION_LABELS: Final = frozenset({"app.kubernetes.io/version", "helm.sh/chart", "chart", "version"})
@@ -119,8 +113,8 @@ def build_footprint(  # noqa: PLR0913
     def identity(obj: Mapping[str, Any]) -> str:
         return f"{obj.get('kind', '?')}/{qualified_name(obj, target)}"
 
-    leaves = dict(_leaves(values))
-    public_leaves = leaves if public is None else dict(_leaves(public))
+    leaves = dict(value_digests(values))
+    public_leaves = leaves if public is None else dict(value_digests(public))
     secret = frozenset(pointer for pointer in leaves if public_leaves.get(pointer) != leaves[pointer])
     return Footprint(
         name=name,
@@ -144,7 +138,7 @@ def rendered_objects(objects: Objects, again: Objects | None = None, *, target: 
     second = {id(obj): same for each in pairs for obj, same in each}
     found, seen = {}, Counter[str]()
     # A hook may have the name of another object, and so may an object of another API group.
-    for obj in sorted(objects, key=lambda each: (hook_events(each), str(each.get("apiVersion")).rpartition("/")[0])):
+    for obj in sorted(objects, key=lambda each: (hook_events(each), group_of(each))):
         rendered = _rendered_object(obj, second.get(id(obj), obj), target)
         seen[key := f"{rendered.kind}/{rendered.name}"] += 1
         found[key if seen[key] == 1 else f"{key} ({seen[key]})"] = rendered
@@ -187,15 +181,14 @@ def _decoded(value: Any) -> bytes:
         return text
 
 
-def _leaves(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:
+def value_digests(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:
     """JSON pointer (RFC 6901) and digest of every leaf; an empty object or list is a leaf."""
     if isinstance(value, Mapping) and value:
         for key, member in value.items():
-            path = f"{pointer}/{str(key).replace('~', '~0').replace('/', '~1')}"
-            yield from _leaves(member, shorten_path(path))
+            yield from value_digests(member, shorten_path(pointer + to_pointer([key])))
     elif isinstance(value, list) and value:
         for index, member in enumerate(value):
-            yield from _leaves(member, shorten_path(f"{pointer}/{index}"))
+            yield from value_digests(member, shorten_path(f"{pointer}/{index}"))
     elif pointer:
         yield pointer, _text_digest(_json(rounded(value)))
 
@@ -253,36 +246,41 @@ def data_uses(component: str, objects: Iterable[Mapping[str, Any]], target: str 
 
 def _data_uses_of(component: str, obj: Mapping[str, Any]) -> Iterator[DataUse]:
     kind, meta = str(obj.get("kind", "")), map_at(obj.get("metadata"))
-    name = str(meta.get("name") or meta.get("generateName") or "?")
+    name = name_of(obj)
     carrier_name = f"{kind} {name}"
     if kind in LABELED_KINDS:
         yield DataUse(component, _ref(kind, name), "brought by the chart", label=_label(meta))
-    for carrier, ref, path in _references(obj, ""):
-        yield DataUse(component, _ref(carrier, ref), f"{carrier_name}, {path}")
-    yield from (
-        DataUse(component, _ref("PersistentVolumeClaim", f"{name}-{v}"), f"{carrier_name}, {path}", label=label)
-        for v, path, label in _ephemeral(obj, "")
-    )
+    maps = list(_maps_in(obj))
+    for path, key, value in maps:
+        for ref, field in _references(key, value):
+            yield DataUse(component, ref, f"{carrier_name}, {path}.{field}")
+    for path, _, volume in maps:
+        if template := map_at(volume, "ephemeral", "volumeClaimTemplate"):
+            ref = _ref("PersistentVolumeClaim", f"{name}-{volume.get('name')}")
+            usage = f"{carrier_name}, {path}.ephemeral.volumeClaimTemplate"
+            yield DataUse(component, ref, usage, label=_label(map_at(template, "metadata")))
     if kind == "StatefulSet":
         yield from _claims(component, obj, name)
 
 
-def _references(value: Any, path: str) -> Iterator[tuple[str, str, str]]:
-    """Kind, name, and field of every reference to an object with data."""
+def _maps_in(value: Any, path: str = "", key: str = "") -> Iterator[tuple[str, str, Manifest]]:
+    """Every map in a value, with its path, and with its key unless it is the item of a list."""
     if isinstance(value, list):
         for index, member in enumerate(value):
-            yield from _references(member, f"{path}[{_key(member, index)}]")
-    if not isinstance(value, Mapping):
-        return
-    for key, member in value.items():
-        field_path = f"{path}.{key}" if path else str(key)
-        if isinstance(member, Mapping):
-            for kind, field in _NAMED.get(str(key), ()):
-                if isinstance(member.get(field), str):
-                    yield kind, member[field], f"{field_path}.{field}"
-            if key in ("dataSource", "dataSourceRef") and member.get("kind") == "PersistentVolumeClaim":
-                yield "PersistentVolumeClaim", str(member.get("name")), f"{field_path}.name"
-        yield from _references(member, field_path)
+            yield from _maps_in(member, f"{path}[{_key(member, index)}]")
+    elif isinstance(value, Mapping):
+        yield path, key, value
+        for name, member in value.items():
+            yield from _maps_in(member, f"{path}.{name}" if path else str(name), str(name))
+
+
+def _references(key: str, value: Manifest) -> Iterator[tuple[Ref, str]]:
+    """The objects with data to which a map with this key refers, each with the field that has its name."""
+    for kind, field in _NAMED.get(key, ()):
+        if isinstance(value.get(field), str):
+            yield _ref(kind, value[field]), field
+    if key in ("dataSource", "dataSourceRef") and value.get("kind") == "PersistentVolumeClaim":
+        yield _ref("PersistentVolumeClaim", str(value.get("name"))), "name"
 
 
 _NAMED: Final[Mapping[str, tuple[tuple[str, str], ...]]] = {
@@ -297,23 +295,6 @@ _NAMED: Final[Mapping[str, tuple[tuple[str, str], ...]]] = {
     "persistentVolumeClaim": (("PersistentVolumeClaim", "claimName"),),
 }
 """What a field of that name refers to, and by which field in it."""
-
-
-def _ephemeral(value: Any, path: str) -> Iterator[tuple[str, str, str | None]]:
-    """Name, field, and data class of every ephemeral volume."""
-    if isinstance(value, list):
-        for index, member in enumerate(value):
-            yield from _ephemeral(member, f"{path}[{_key(member, index)}]")
-    if isinstance(value, Mapping):
-        template = map_at(map_at(value.get("ephemeral")).get("volumeClaimTemplate"))
-        if template:
-            yield (
-                str(value.get("name")),
-                f"{path}.ephemeral.volumeClaimTemplate",
-                _label(map_at(template.get("metadata"))),
-            )
-        for key, member in value.items():
-            yield from _ephemeral(member, f"{path}.{key}" if path else str(key))
 
 
 def _claims(component: str, obj: Mapping[str, Any], name: str) -> Iterator[DataUse]:

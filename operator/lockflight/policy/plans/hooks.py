@@ -41,6 +41,11 @@ def name_of(obj: Manifest) -> str:
     return str(meta.get("name") or meta.get("generateName") or "?")
 
 
+def title_of(obj: Manifest) -> str:
+    """The object in a message, such as "Job migrate"."""
+    return f"{obj.get('kind')} {name_of(obj)}"
+
+
 def with_name(obj: Manifest, name: str) -> Manifest:
     """The object with ``name`` wherever it has its own, such as in a label or as the name of a container."""
     own_name = name_of(obj)

@@ -8,6 +8,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 from lockflight.api.schema import at
+from lockflight.policy.plans.cluster_scoped import group_of
 
 if TYPE_CHECKING:
     # Helm's post-renderer starts faster without the models.
@@ -63,13 +64,10 @@ def image_fields(obj: Mapping[str, Any]) -> Iterator[tuple[FieldPath, str]]:
     """Yield the fields of an object that contain images, with the image: in pod templates, image volumes, and known
     custom resources.
     """
-    group = str(obj.get("apiVersion", "")).rpartition("/")[0]
-    for path in CUSTOM_RESOURCES.get(f"{group}/{obj.get('kind')}", ()):
-        value: Any = obj
-        for key in (path_keys := tuple(path.split("."))):
-            value = value.get(key) if isinstance(value, Mapping) else None
-        if isinstance(value, str) and value:
-            yield path_keys, value
+    for path in CUSTOM_RESOURCES.get(f"{group_of(obj)}/{obj.get('kind')}", ()):
+        keys = tuple(path.split("."))
+        if isinstance(value := at(obj, *keys), str) and value:
+            yield keys, value
     yield from _in_pods(obj, ())
 
 
@@ -80,7 +78,7 @@ def images_of(obj: Mapping[str, Any]) -> Iterator[str]:
 
 def _other_image_fields(obj: Mapping[str, Any]) -> Iterator[str]:
     """The text of all other fields of a custom resource that are named like an image, such as ``dockerImage``."""
-    group = str(obj.get("apiVersion", "")).rpartition("/")[0]
+    group = group_of(obj)
     if "." in group and not group.endswith(".k8s.io"):
         known = {path for path, _ in image_fields(obj)}
         content = {key: value for key, value in obj.items() if key not in ("metadata", "status")}

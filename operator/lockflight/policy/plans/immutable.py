@@ -16,12 +16,12 @@ from lockflight.api.replacing import (
     ImmutableChange,
     ReplacementPolicy,
 )
-from lockflight.api.schema import at
+from lockflight.api.schema import at, list_at
 from lockflight.policy.history.running_revisions import revisions_since_complete, running_revisions
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, identity_of
 from lockflight.policy.plans.model import Revision, short_digest
-from lockflight.policy.plans.placement import further_namespace
 from lockflight.policy.plans.values.stand_ins import CHECKSUM
+from lockflight.policy.promotions.pruning import by_identity, identity
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.releases.versions import version_order
 
@@ -85,22 +85,22 @@ def expected_objects(
     What a rendering cannot know is taken from the ``running`` objects, because charts keep it with ``lookup``: values
     that are random in the ``plan``, assigned ones and, without ``checksums``, annotations that depend on secret values.
     """
-    first, second, before = (_by_identity(each, target) for each in (plan.planned, plan.planned_again, running))
-    for identity, obj in _by_identity(objects, target).items():
-        if identity in before:
-            settled = _settled(obj, first.get(identity), second.get(identity), before[identity], checksums=checksums)
-            yield _with_assigned(settled, before[identity])
+    first, second, before = (by_identity(each, target) for each in (plan.planned, plan.planned_again, running))
+    for key, obj in by_identity(objects, target).items():
+        if key in before:
+            settled = _settled(obj, first.get(key), second.get(key), before[key], checksums=checksums)
+            yield _with_assigned(settled, before[key])
         else:
             yield obj
 
 
 def candidates(expected: Iterable[Manifest], recorded: Sequence[Objects], target: str) -> tuple[Candidate, ...]:
     """The objects that differ from one of the ``recorded`` revisions in fields that may be immutable."""
-    revisions = [_by_identity(objects, target) for objects in recorded]
+    revisions = [by_identity(objects, target) for objects in recorded]
     found = []
     for obj in expected:
-        identity = _identity(obj, target)
-        earlier = [revision[identity] for revision in revisions if identity in revision]
+        key = identity(obj, target)
+        earlier = [revision[key] for revision in revisions if key in revision]
         fields = dict.fromkeys(field for before in earlier for field in _changed_fields(before, obj))
         if fields:
             found.append(Candidate(obj, tuple(fields)))
@@ -179,19 +179,6 @@ def describe_outcomes(changes: Sequence[ImmutableChange]) -> Iterator[str]:
             yield f"{verb} {join_names(names, 5)}"
 
 
-def _identity(obj: Manifest, target: str) -> tuple[str, ...]:
-    return *identity_of(obj), further_namespace(obj, target)
-
-
-def _by_identity(objects: Objects, target: str) -> dict[tuple[str, ...], Manifest]:
-    return {
-        _identity(obj, target): obj
-        for obj in objects
-        if (metadata := obj.get("metadata") or {}).get("name")
-        and "helm.sh/hook" not in (metadata.get("annotations") or {})
-    }
-
-
 def _settled(value: Any, first: Any, second: Any, running: Any, *, checksums: bool) -> Any:
     """The value, with what is running wherever two renderings of it differ."""
     if running is None or (first == second and checksums):
@@ -240,8 +227,7 @@ def _changed_fields(before: Manifest, after: Manifest) -> Iterator[str]:
 
 
 def _version_names(definition: Manifest) -> set[str]:
-    versions = _value(definition, "spec.versions")
-    return {str(_member(each, "name")) for each in versions} if isinstance(versions, list) else set()
+    return {str(at(each, "name")) for each in list_at(definition, "spec", "versions")}
 
 
 def _value(obj: Manifest, path: str) -> object:

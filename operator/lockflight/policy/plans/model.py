@@ -42,7 +42,6 @@ Refuse = Callable[[str, object, str], None]
 
 LABELED_KINDS: Final = ("ConfigMap", "PersistentVolumeClaim", "Secret")
 """The core kinds that can have a data class label."""
-_NONE: Final[tuple[DataClass, ...]] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +69,7 @@ def merge_data_rules(own: DataRules | None, base: DataRules | None, refuse: Refu
 
 def allowed_classes(rule: DataRules | None) -> tuple[DataClass, ...]:
     """The classes allowed in an environment; none without a rule."""
-    return rule.allowed if rule else _NONE
+    return rule.allowed if rule else ()
 
 
 def class_names(classes: Iterable[DataClass]) -> str:

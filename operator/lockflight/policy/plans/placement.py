@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from lockflight.api.address import namespace_in
+from lockflight.policy.plans.hooks import name_of
 
 
 def further_namespace(obj: Mapping[str, Any], target: str) -> str:
@@ -14,6 +15,5 @@ def further_namespace(obj: Mapping[str, Any], target: str) -> str:
 
 def qualified_name(obj: Mapping[str, Any], target: str) -> str:
     """The name of the object, or ``namespace/name`` in a further namespace."""
-    meta, namespace = obj.get("metadata") or {}, further_namespace(obj, target)
-    name = str(meta.get("name") or meta.get("generateName") or "?")
+    name, namespace = name_of(obj), further_namespace(obj, target)
     return f"{namespace}/{name}" if namespace else name

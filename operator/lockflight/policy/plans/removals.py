@@ -370,11 +370,7 @@ def with_staying(difference: PlanDifference, removals: Iterable[Removal]) -> Pla
 def owning_stateful_sets(claims: Objects) -> tuple[Ref, ...]:
     """The StatefulSets with which claims would be deleted. A custom resource may own those in turn."""
     owners = (owner for claim in claims for owner in _owners(claim) if owner[:2] == ("apps", "StatefulSet"))
-    return tuple(dict.fromkeys(_stateful_set(name) for _, _, name in owners))
-
-
-def _stateful_set(name: str) -> Ref:
-    return Ref("apps/v1", "StatefulSet", name)
+    return tuple(dict.fromkeys(Ref("apps/v1", "StatefulSet", name) for _, _, name in owners))
 
 
 def claims_of(obj: Manifest, live: LiveData) -> list[str]:
@@ -400,10 +396,6 @@ def _asks_to_keep(obj: Manifest) -> bool:
     return annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not annotation(obj, SPARED)
 
 
-def _words(obj: Manifest, name: str) -> set[str]:
-    return {word.strip().lower() for word in annotation(obj, name).split(",")} - {""}
-
-
 def _describe_generated(keys: Iterable[str]) -> str:
     return f"generated values: {join_names(sorted(keys), 5)}"
 
@@ -421,11 +413,11 @@ def is_lasting_hook(obj: Manifest) -> bool:
 def hook_runs(obj: Manifest, *, is_upgrade: bool) -> bool:
     """Whether an upgrade, or else an installation, runs the object as a hook."""
     action = "upgrade" if is_upgrade else "install"
-    return bool(_words(obj, "helm.sh/hook") & {f"pre-{action}", f"post-{action}"})
+    return not {f"pre-{action}", f"post-{action}"}.isdisjoint(hook_events(obj))
 
 
 def _delete_policies(hook: Manifest) -> set[str]:
-    return _words(hook, _DELETE_POLICY) or {_BEFORE}
+    return {word.strip().lower() for word in annotation(hook, _DELETE_POLICY).split(",")} - {""} or {_BEFORE}
 
 
 def _has_autoscaler(workload: Manifest, objects: Iterable[Manifest]) -> bool:

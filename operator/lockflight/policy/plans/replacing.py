@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.schema import map_at
 from lockflight.policy.plans.approved_objects import identity_of
@@ -15,13 +14,6 @@ from lockflight.policy.plans.approved_objects import identity_of
 _POD_CONTROLLERS = (("apps", "Deployment"), ("apps", "DaemonSet"), ("apps", "ReplicaSet"))
 _WITH_DEPENDENTS = (("batch", "Job"), ("", "Service"))
 """What these own holds no data, and no successor would adopt it."""
-
-
-def belongs_to(live: Manifest, helm_release: str, namespace: str) -> bool:
-    """Whether Helm counts the live object as part of the Helm release."""
-    annotations = map_at(live, "metadata", "annotations")
-    owner = annotations.get("meta.helm.sh/release-name"), annotations.get("meta.helm.sh/release-namespace")
-    return owner == (helm_release, namespace_in(namespace))
 
 
 def is_unbound(claim: Manifest) -> bool:

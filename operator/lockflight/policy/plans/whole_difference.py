@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
 
 from lockflight.api.changerequest import FieldChange
+from lockflight.api.common import shortened
 from lockflight.policy.plans.chance import could_render, outline
 from lockflight.policy.plans.comparison import ABSENT, FieldDifference, ObjectChange, as_json
 from lockflight.policy.plans.same_text import count_equal
@@ -241,4 +242,4 @@ def _excerpts(old: str | None, new: str | None) -> tuple[str | None, str | None]
 
 
 def _cut(text: str) -> str:
-    return text if len(text) <= MAX_EXCERPT else f"{text[: MAX_EXCERPT - 1]}…"
+    return shortened(text, MAX_EXCERPT)

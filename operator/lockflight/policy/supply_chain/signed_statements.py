@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from lockflight.api.schema import at
+from lockflight.api.schema import at, list_at
 from lockflight.api.signatures import SIGNATURE, SLSA_V02, SLSA_V1
 
 IN_TOTO: Final = "application/vnd.in-toto+json"
@@ -53,7 +53,7 @@ def read_statement(payload_type: str, payload: bytes) -> Claim:
     if at(statement, "_type") not in _STATEMENT_TYPES or not isinstance(predicate_type, str):
         msg = "the payload is not an in-toto statement"
         raise ValueError(msg)
-    subjects = (at(each, "digest", "sha256") for each in _items(statement, "subject"))
+    subjects = (at(each, "digest", "sha256") for each in list_at(statement, "subject"))
     digests = frozenset(f"sha256:{subject}" for subject in subjects if subject)
     sources: set[_Source] = set()
     if predicate_type == SLSA_V1:
@@ -65,7 +65,7 @@ def read_statement(payload_type: str, payload: bytes) -> Claim:
 
 
 def _sources_v1(definition: Any) -> set[_Source]:
-    dependencies, parameters = _items(definition, "resolvedDependencies"), at(definition, "externalParameters")
+    dependencies, parameters = list_at(definition, "resolvedDependencies"), at(definition, "externalParameters")
     if _is_tekton(definition):
         # The other entries are the definitions of the pipeline and its tasks.
         return _sources(each for each in dependencies if at(each, "name") == "inputs/result")
@@ -81,7 +81,7 @@ def _sources_v1(definition: Any) -> set[_Source]:
 
 def _sources_v02(predicate: Any) -> set[_Source]:
     configuration = _sources([at(predicate, "invocation", "configSource")])
-    materials = _sources(filter(_is_git, _items(predicate, "materials")))
+    materials = _sources(filter(_is_git, list_at(predicate, "materials")))
     if _is_tekton(predicate):
         # Its configuration is the pipeline's definition, which may be in another repository.
         return materials - configuration or materials
@@ -119,8 +119,3 @@ def _repository(uri: Any) -> str | None:
     host, path = match["host"] or match["ssh"] or match["scp"], match["path"].strip("/").removesuffix(".git")
     url = f"{match['web'] or 'https'}://{host.lower()}/{path}"
     return url if len(url) <= _MAX_URL_LENGTH else None
-
-
-def _items(value: Any, name: str) -> list[Any]:
-    items = at(value, name)
-    return items if isinstance(items, list) else []

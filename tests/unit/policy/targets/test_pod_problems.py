@@ -38,7 +38,7 @@ UNSCHEDULED = {
     ],
 )
 def test_the_reason_why_a_pod_is_not_ready(found: dict[str, Any], text: str) -> None:
-    (trouble,) = pod_problems([found], ["web"])
+    (trouble,) = pod_problems(found)
     assert text in trouble.text
 
 
@@ -47,18 +47,15 @@ def test_the_reason_why_a_pod_is_not_ready(found: dict[str, Any], text: str) -> 
     [
         pod("web-1", waiting("ContainerCreating")),
         pod("web-1", {"name": "app", "state": {"running": {}}}),
-        pod("other-1", waiting("ErrImagePull")),
-        pod("website-1", waiting("ErrImagePull")),
-        {**pod("web-1", waiting("ErrImagePull")), "metadata": {"name": "web-1", "deletionTimestamp": "now"}},
     ],
 )
-def test_starting_and_foreign_pods_have_no_problem(found: dict[str, Any]) -> None:
-    assert pod_problems([found], ["web"]) == ()
+def test_starting_pods_have_no_problem(found: dict[str, Any]) -> None:
+    assert pod_problems(found) == ()
 
 
 def test_repeated_messages_are_the_same_problem() -> None:
     first, again = (
-        pod_problems([pod("web-1", waiting(reason, text))], ["web"])[0]
+        pod_problems(pod("web-1", waiting(reason, text)))[0]
         for reason, text in (("ErrImagePull", "not found"), ("ImagePullBackOff", "Back-off pulling image"))
     )
     assert (first.pod, first.kind) == (again.pod, again.kind)
@@ -66,10 +63,11 @@ def test_repeated_messages_are_the_same_problem() -> None:
 
 def test_pods_refused_by_a_quota_are_reported() -> None:
     full = {"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: pods"}
-    found = rejected_pods([{"metadata": {"name": "web"}, "status": {"conditions": [full]}}])
-    assert describe_problems(found) == "Pods of web: cannot be created: exceeded quota: pods"
+    found = rejected_pods({"metadata": {"name": "web"}, "status": {"conditions": [full]}})
+    assert found is not None
+    assert describe_problems([found]) == "Pods of web: cannot be created: exceeded quota: pods"
 
 
 def test_several_pods_are_one_line() -> None:
-    found = pod_problems([pod(f"web-{n}", **UNSCHEDULED) for n in range(3)], ["web"])
+    found = [each for n in range(3) for each in pod_problems(pod(f"web-{n}", **UNSCHEDULED))]
     assert describe_problems(found) == "Pod web-0 (and 2 more): cannot be scheduled: 0/3 nodes are available"

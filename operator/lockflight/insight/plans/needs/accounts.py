@@ -12,8 +12,9 @@ from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import AccessLevel
+from lockflight.api.schema import maps_at
 from lockflight.insight.plans.needs.rules import BINDINGS, Rule, is_own_account, role_of, roles_of
-from lockflight.policy.plans.add_ons import RBAC, bound_role, entries, texts
+from lockflight.policy.plans.add_ons import RBAC, bound_role, texts
 from lockflight.policy.plans.cluster_scoped import BUILT_IN, definitions, group_of, resource_name, resource_of
 from lockflight.policy.plans.placement import further_namespace
 from lockflight.policy.targets.access.rbac import access_level
@@ -115,7 +116,7 @@ def _grants(
             continue
         role = role_of(binding, roles, namespace)
         rules = _BUILT_IN_ROLES.get(bound_role(binding)) if role is None else _rules(role, objects)
-        for subject in entries(binding, "subjects"):
+        for subject in maps_at(binding, "subjects"):
             if is_own_account(subject, binding, namespace):
                 yield str(subject.get("name")), rules
 
@@ -123,7 +124,7 @@ def _grants(
 def _rules(role: Manifest, objects: Sequence[Manifest]) -> Sequence[Rule]:
     """The rules of a role, with those of the chart's ClusterRoles that it aggregates."""
     aggregation = role.get("aggregationRule")
-    selectors = entries(aggregation, "clusterRoleSelectors") if isinstance(aggregation, Mapping) else []
+    selectors = maps_at(aggregation, "clusterRoleSelectors") if isinstance(aggregation, Mapping) else []
     wanted = [labels.items() for selector in selectors if isinstance(labels := selector.get("matchLabels"), Mapping)]
     parts = (
         obj
@@ -131,7 +132,7 @@ def _rules(role: Manifest, objects: Sequence[Manifest]) -> Sequence[Rule]:
         if obj.get("kind") == "ClusterRole"
         and any(labels <= ((obj.get("metadata") or {}).get("labels") or {}).items() for labels in wanted)
     )
-    return [rule for part in (role, *parts) for rule in entries(part, "rules")]
+    return [rule for part in (role, *parts) for rule in maps_at(part, "rules")]
 
 
 def _resources(rule: Rule, defined: Sequence[tuple[str, str]]) -> Iterator[tuple[str, str]]:

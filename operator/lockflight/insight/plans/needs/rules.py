@@ -11,10 +11,10 @@ from itertools import product
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
+from lockflight.api.schema import maps_at
 from lockflight.policy.plans.add_ons import (
     RBAC,
     bound_role,
-    entries,
     in_further_namespaces,
     never_allowed,
     rbac_refusal,
@@ -197,7 +197,7 @@ def _position(obj: Manifest) -> tuple[int, int, str]:
 
 def _granted(role: Manifest) -> Iterator[Want]:
     """The individual permissions that a role grants."""
-    for rule in entries(role, "rules"):
+    for rule in maps_at(role, "rules"):
         names = tuple(sorted(texts(rule, "resourceNames")))
         for group, resource, verb in product(*(texts(rule, key) for key in ("apiGroups", "resources", "verbs"))):
             yield group, resource, names, verb
@@ -205,7 +205,7 @@ def _granted(role: Manifest) -> Iterator[Want]:
 
 def _granted_urls(role: Manifest) -> Iterator[Rule]:
     """Rules for paths such as /metrics, which only ClusterRoles can have."""
-    for rule in entries(role, "rules"):
+    for rule in maps_at(role, "rules"):
         if rule.get("nonResourceURLs"):
             yield {"nonResourceURLs": texts(rule, "nonResourceURLs"), "verbs": texts(rule, "verbs")}
 

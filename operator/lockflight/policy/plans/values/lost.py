@@ -15,7 +15,7 @@ from lockflight.api.configuration import ConfigurationState
 from lockflight.api.environment import ApplicationValues, Environment, OwnValues, ValuesEntry, ValuesSource
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import WITHHELD, ChartComponent, EnvironmentValues, Release, ReleaseType
-from lockflight.policy.common.commands import create_release_command
+from lockflight.policy.common.commands import create_release_command, edit_environment_command
 from lockflight.policy.common.steps import step
 from lockflight.policy.plans.values.lost_model import LostValues
 from lockflight.policy.plans.values.merging import merge_layers, parse_source, value_layers
@@ -118,7 +118,7 @@ def _had_source(layers: Layers, source: str) -> bool:
 
 def _edit_environment(layers: Layers, what: str) -> NextStep:
     environment = layers.environment
-    command = f"kubectl -n {environment.metadata.namespace} edit lfenv {environment.metadata.name}"
+    command = edit_environment_command(environment.metadata.namespace, environment.metadata.name)
     return step(StepAction.REPAIR, PLATFORM_TEAM, what, environment, command=command, kubectl=command)
 
 
@@ -292,7 +292,7 @@ def _in_baseline(layers: Layers) -> Iterator[LostValues]:
         meta = here.baseline.metadata
         what = (
             f"list that in the valuesFrom of {here.name}, or remove it from the baseline with "
-            f"kubectl -n {meta.namespace} edit lfenv {meta.name}"
+            f"{edit_environment_command(meta.namespace, meta.name)}"
         )
         yield LostValues(
             reason=reasons.VALUES_FROM_IN_BASELINE,

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import reduce
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -14,6 +15,7 @@ from lockflight.policy.common.typed_file import InvisibleCauseError
 from lockflight.policy.common.yaml import Budget, YamlError
 from lockflight.policy.plans.model import Advice, PlanProblem
 from lockflight.policy.plans.values.file import NotAMappingError, merge_values, read_values_file
+from lockflight.policy.plans.values.of_release import with_value
 from lockflight.policy.plans.values.stand_ins import scalars
 
 OVERLAYS_KEY: Final = "overlays"
@@ -37,9 +39,7 @@ def merge_layers(
 ) -> MergedValues:
     """The Helm values of one component in one environment."""
     layers = value_layers(release, component, environment, spec, external)
-    merged: Mapping[str, Any] = {}
-    for _, values in layers:
-        merged = merge_values(merged, values)
+    merged: Mapping[str, Any] = reduce(merge_values, (values for _, values in layers), {})
     return MergedValues(merged, tuple(source for source, _ in layers))
 
 
@@ -109,9 +109,8 @@ class ValuesSourceError(Exception):
 
 def how_to_create(ref: ValuesSource, stack: str) -> Advice:
     """The advice for an entry of ``valuesFrom`` whose object or key does not exist."""
-    command = f"kubectl -n {stack} create configmap {ref.name} --from-file={ref.key}=FILE"
-    if ref.kind == "Secret":
-        command = f"kubectl -n {stack} create secret generic {ref.name} --from-file={ref.key}=FILE"
+    noun = "secret generic" if ref.kind == "Secret" else "configmap"
+    command = f"kubectl -n {stack} create {noun} {ref.name} --from-file={ref.key}=FILE"
     return Advice(DELIVERY_TEAM, f"create {ref.kind} {ref.name}, or add the key {ref.key} to it", command)
 
 
@@ -125,11 +124,8 @@ def parse_source(ref: ValuesSource, content: str | bytes, source: str, limit: in
     except UnicodeDecodeError:
         msg = f"{source} is not text in UTF-8, as a Helm value has to be: store it in Base64"
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, msg) from None
-    *parents, last = (step.replace("\\.", ".") for step in re.split(r"(?<!\\)\.", ref.target_path))
-    values: dict[str, Any] = {last: text}
-    for parent in reversed(parents):
-        values = {parent: values}
-    return values
+    path = tuple(step.replace("\\.", ".") for step in re.split(r"(?<!\\)\.", ref.target_path))
+    return with_value(None, path, text)
 
 
 def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool) -> Mapping[str, Any]:

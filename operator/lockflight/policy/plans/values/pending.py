@@ -11,7 +11,7 @@ from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
-from lockflight.api.common import Condition, condition
+from lockflight.api.common import Condition, condition, shortened
 from lockflight.api.configuration import (
     MAX_MESSAGE,
     MAX_NAMED_VALUES,
@@ -26,7 +26,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.clusters import once_for_clusters
-from lockflight.policy.plans.footprint import build_footprint
+from lockflight.policy.plans.footprint import value_digests
 from lockflight.policy.plans.model import Footprint
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.status_text import join_names
@@ -145,7 +145,7 @@ def join_returning(one: ReturningValues | None, other: ReturningValues | None) -
 
 
 def _digests(values: Values) -> Mapping[str, str]:
-    return build_footprint(name="", chart="", chart_version="", values=_as_stored(values), objects=()).values
+    return dict(value_digests(_as_stored(values)))
 
 
 def _as_stored(value: Any) -> Any:
@@ -166,8 +166,7 @@ def configuration_status(
         return None
     found = once_for_clusters({name: [each.message] if each.state is state else [] for name, each in outcomes.items()})
     message = "; ".join(f"in {', '.join(clusters)}: {text}" if clusters else text for clusters, text in found)
-    if len(message) > MAX_MESSAGE:
-        message = f"{message[: MAX_MESSAGE - 1]}…"
+    message = shortened(message, MAX_MESSAGE)
     return ConfigurationStatus(application=application, state=state, message=message or None, request=request or None)
 
 

@@ -18,9 +18,8 @@ from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.hooks import is_hook, name_of, runs_in_rollback
 from lockflight.policy.plans.removals import is_lasting_hook
-from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.plans.values.generated import Keys, secrets_in, values_of
-from lockflight.policy.plans.values.of_release import ValuePath, by_path
+from lockflight.policy.plans.values.of_release import ValuePath, by_path, with_value
 
 Values = Mapping[str, Any]
 Leaves = Mapping[ValuePath, Any]
@@ -40,11 +39,8 @@ def secret_paths(real: Values, masked: Values) -> tuple[str, ...]:
 def nested(leaves: Leaves) -> dict[str, Any]:
     """The Helm values that have exactly these. Of two that exclude each other, the later one counts."""
     values: dict[str, Any] = {}
-    for (*parents, key), leaf in leaves.items():
-        branch = {key: leaf}
-        for parent in reversed(parents):
-            branch = {parent: branch}
-        values = merge_values(values, branch)
+    for path, leaf in leaves.items():
+        values = with_value(values, path, leaf)
     return values
 
 

@@ -7,17 +7,16 @@ Programs are listed but do not close the gate, because every cluster has some. U
 name: ignoring everybody with their roles would hide people who can enter every pod.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from lockflight.api.common import GROUP, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import LADDER_ROLES, Access, AccessLevel, ProgramRef, SubjectAccess
+from lockflight.policy.plans.model import Refuse
 from lockflight.policy.targets.access.profiles import PROFILES
 from lockflight.policy.targets.access.rbac import Holding, RbacSubject, access_level, binding_subjects, role_rules
-
-Refuse = Callable[[str, object, str], None]
 
 HIGHEST_LEVEL: Final[Mapping[Tier, AccessLevel]] = {
     Tier.LOCAL: AccessLevel.ADMIN,

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final
 
-from lockflight.api.schema import map_at, read_json
+from lockflight.api.schema import map_at, maps_at, read_json
 
 _MAX_ATTEMPTS: Final = 4
 _MAX_PAUSE_SECONDS: Final = 5.0
@@ -136,6 +136,6 @@ def _stated_meaning(status: int, answer: Mapping[str, Any]) -> Meaning | None:
 
 
 def _invalid_fields(causes: object) -> tuple[tuple[str, str], ...]:
-    named = [each for each in map(map_at, causes) if each.get("field")] if isinstance(causes, list) else []
+    named = [each for each in maps_at(causes) if each.get("field")]
     # A rule about a whole custom resource has the field <nil>.
     return tuple((str(each["field"]).replace("<nil>", ""), str(each.get("message") or "")) for each in named)

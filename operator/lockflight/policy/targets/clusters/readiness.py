@@ -45,10 +45,10 @@ def cluster_problem(
         )
         return PlanProblem(reasons.CLUSTER_MISSING, message)
     ready = find(cluster.status.conditions, reasons.READY)
-    if ready is not None and ready.status == "True" and ready.observed_generation == cluster.metadata.generation:
-        return None
     if ready is None or ready.observed_generation != cluster.metadata.generation:
         return PlanProblem(reasons.CLUSTER_NOT_READY, f"cluster {name} has not been contacted yet: wait a few seconds")
+    if ready.status == "True":
+        return None
     since = f"{ready.last_transition_time:%Y-%m-%d %H:%M}Z"
     message = f"cluster {name} is not ready since {since}, so nothing is deployed there: {ready.message}"
     return PlanProblem(reasons.CLUSTER_NOT_READY, message)
@@ -67,30 +67,29 @@ def ready_condition(  # noqa: PLR0913
     """Condition Ready of a cluster that answers as ``uid``. ``holder`` is another operator that deploys there."""
     name, generation, known_uid = cluster.metadata.name, cluster.metadata.generation, cluster.status.uid
     if known_uid not in (None, uid):
-        return condition(
-            reasons.READY,
-            status=False,
-            reason=reasons.CLUSTER_REPLACED,
-            message=f"another cluster answers: {uid} instead of {known_uid}. Correct the kubeconfig in Secret "
-            f"{secret}; if the cluster was replaced on purpose, delete Cluster {name} and create it again",
-            generation=generation,
-            now=now,
+        message = (
+            f"another cluster answers: {uid} instead of {known_uid}. Correct the kubeconfig in Secret "
+            f"{secret}; if the cluster was replaced on purpose, delete Cluster {name} and create it again"
         )
+        return not_ready_condition(cluster, reasons.CLUSTER_REPLACED, message, now)
     if holder:
-        return condition(
-            reasons.READY,
-            status=False,
-            reason=reasons.OTHER_OPERATOR,
-            message=f"operator {holder} deploys to this cluster. If it was stopped, this one takes over within a "
-            "minute; otherwise, remove the cluster from one of the two hubs",
-            generation=generation,
-            now=now,
+        message = (
+            f"operator {holder} deploys to this cluster. If it was stopped, this one takes over within a "
+            "minute; otherwise, remove the cluster from one of the two hubs"
         )
+        return not_ready_condition(cluster, reasons.OTHER_OPERATOR, message, now)
     message = "it answers"
     if expires is not None and expires_soon(issued, expires, now):
         message += f"; its credentials expire at {expires:%Y-%m-%d %H:%M}Z: {how_to_replace(cluster)}"
     return condition(
         reasons.READY, status=True, reason=reasons.CONNECTED, message=message, generation=generation, now=now
+    )
+
+
+def not_ready_condition(cluster: Cluster, reason: str, message: str, now: datetime) -> Condition:
+    """Condition Ready of a cluster that cannot be used."""
+    return condition(
+        reasons.READY, status=False, reason=reason, message=message, generation=cluster.metadata.generation, now=now
     )
 
 

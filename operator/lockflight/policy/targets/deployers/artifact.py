@@ -21,7 +21,7 @@ from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import ClusterKinds, cluster_scoped
 from lockflight.policy.plans.definitions import is_definition
-from lockflight.policy.plans.hooks import SKIP, argo_phases, is_hook, name_of, with_helm_hooks
+from lockflight.policy.plans.hooks import SKIP, argo_phases, is_hook, title_of, with_helm_hooks
 from lockflight.policy.plans.model import (
     ARTIFACT_LABEL,
     DEPLOYER_LABEL,
@@ -30,6 +30,7 @@ from lockflight.policy.plans.model import (
     short_digest,
 )
 from lockflight.policy.plans.values.file import write_values_file
+from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.deployers.central import stamped
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.outside import applied_by_lockflight, applied_by_tool, outside_of_artifact
@@ -108,7 +109,7 @@ def is_kept(obj: Manifest) -> bool:
 def unsupported_values(environment: str, spec: EnvironmentSpec, application: str | None) -> str:
     """Why a tool cannot deploy with the environment's values if there is no Helm engine; empty if it can."""
     names = spec.secrets(application)
-    return f"values from Secret {_some(names)} in {environment}: {_NEEDS_ENGINE}" if names else ""
+    return f"values from Secret {join_names(names, _MAX_NAMED)} in {environment}: {_NEEDS_ENGINE}" if names else ""
 
 
 def unsupported_objects(objects: Iterable[Manifest], deployer: DeployerType, *, has_engine: bool = True) -> str:
@@ -116,11 +117,11 @@ def unsupported_objects(objects: Iterable[Manifest], deployer: DeployerType, *, 
     objects = with_helm_hooks(objects)
     if unknown := [obj for obj in objects if not is_hook(obj) and set(argo_phases(obj)) - {SKIP}]:
         return (
-            f"{_some(_titles(unknown))}: Helm has no event for the hook {','.join(argo_phases(unknown[0]))}, so add "
+            f"{_some(unknown)}: Helm has no event for the hook {','.join(argo_phases(unknown[0]))}, so add "
             "the annotation helm.sh/hook, such as pre-rollback, or use a notification instead"
         )
     outside = () if has_engine else outside_of_artifact(objects, deployer)
-    return f"{_some(_titles(outside))}: {_NEEDS_ENGINE}" if outside else ""
+    return f"{_some(outside)}: {_NEEDS_ENGINE}" if outside else ""
 
 
 def unsupported_services(components: Sequence[Sequence[Manifest]], deployer: DeployerType) -> str:
@@ -131,19 +132,13 @@ def unsupported_services(components: Sequence[Sequence[Manifest]], deployer: Dep
     if not services:
         return ""
     return (
-        f"{_some(_titles(services))}: it would reset the selector, and the blue-green Rollout would skip its pause and "
+        f"{_some(services)}: it would reset the selector, and the blue-green Rollout would skip its pause and "
         "analysis, so move the Service into the component of the Rollout"
     )
 
 
-def _titles(objects: Iterable[Manifest]) -> list[str]:
-    return [f"{obj.get('kind')} {name_of(obj)}" for obj in objects]
-
-
-def _some(names: Sequence[str]) -> str:
-    unique = list(dict.fromkeys(names))
-    more = f" and {len(unique) - _MAX_NAMED} more" if len(unique) > _MAX_NAMED else ""
-    return f"{', '.join(unique[:_MAX_NAMED])}{more}"
+def _some(objects: Iterable[Manifest]) -> str:
+    return join_names(map(title_of, objects), _MAX_NAMED)
 
 
 def _for_tool(site: Site, obj: Manifest, *, namespaced: bool) -> Manifest:

@@ -5,7 +5,6 @@ Helm's objects. This module computes the new managedFields, and the leftover obj
 itself.
 """
 
-import copy
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -14,9 +13,10 @@ from lockflight.api.schema import at
 from lockflight.policy.history.running_revisions import revisions_since_complete, running_revisions
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import HelmStatus, Ref, Revision
+from lockflight.policy.promotions.pruning import identity
 from lockflight.policy.targets.deployers.artifact import is_kept
 from lockflight.policy.targets.drift.facts import ref_of
-from lockflight.policy.targets.drift.field_managers import FIELD_MANAGERS
+from lockflight.policy.targets.drift.field_managers import FIELD_MANAGERS, merge_fields
 
 _DEPLOYERS: Final = frozenset({*FIELD_MANAGERS.values(), "helm-controller"})
 _WITH_DATA: Final = ("Namespace", "PersistentVolume", "PersistentVolumeClaim")
@@ -40,31 +40,22 @@ def managed_by(live: Manifest, manager: str) -> Sequence[Mapping[str, Any]] | No
         return None
     fields: dict[str, Any] = {}
     for entry in taken:
-        _merge(fields, copy.deepcopy(entry.get("fieldsV1") or {}))
+        merge_fields(fields, entry.get("fieldsV1") or {})
     merged = {**taken[-1], "manager": manager, "operation": "Apply", "fieldsV1": fields}
     return [merged, *(entry for entry in entries if entry not in taken)]
 
 
 def leftovers(before: Iterable[tuple[Revision, Sequence[Manifest]]], now: Sequence[Manifest], target: str) -> list[Ref]:
     """The objects of earlier revisions that ``now`` lacks. A tool only prunes what it has applied successfully."""
-    wanted = {_identity(ref_of(obj, target)) for obj in now}
+    wanted = {identity(obj, target) for obj in now}
     records = tuple(before)
     running = running_revisions(revision for revision, _ in records)
     found = (
         ref_of(obj, target)
         for revision, objects in records
         for obj in objects
-        if not is_hook(obj) and not is_kept(obj)
+        if not is_hook(obj) and not is_kept(obj) and identity(obj, target) not in wanted
         # After a failure, data is never deleted in passing.
         if revision in running or obj.get("kind") not in _WITH_DATA
     )
-    return [ref for ref in dict.fromkeys(found) if ref.name and _identity(ref) not in wanted]
-
-
-def _identity(ref: Ref) -> tuple[str, ...]:
-    return ref.api_version.rpartition("/")[0], ref.kind, ref.namespace, ref.name
-
-
-def _merge(fields: dict[str, Any], more: Mapping[str, Any]) -> None:
-    for key, children in more.items():
-        _merge(fields.setdefault(key, {}), children)
+    return [ref for ref in dict.fromkeys(found) if ref.name]

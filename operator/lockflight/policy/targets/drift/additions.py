@@ -19,6 +19,7 @@ from pydantic.alias_generators import to_camel
 
 from lockflight.api.common import Manifest
 from lockflight.api.profiles import PodAdditions
+from lockflight.api.schema import list_at
 from lockflight.policy.targets.access.profiles import PROFILES
 from lockflight.policy.targets.drift.facts import Path, normalize, pod_specs
 from lockflight.policy.targets.drift.field_managers import manager_of
@@ -276,10 +277,7 @@ def _added_members(desired: Manifest, live: Manifest, field: str, key: str) -> I
 
 
 def _members(obj: Manifest, field: str) -> Iterator[tuple[int, Manifest]]:
-    members = obj.get(field)
-    return (
-        (i, each) for i, each in enumerate(members if isinstance(members, list) else ()) if isinstance(each, Mapping)
-    )
+    return ((i, each) for i, each in enumerate(list_at(obj, field)) if isinstance(each, Mapping))
 
 
 def _mapping(value: Any, *path: str | int) -> Manifest:

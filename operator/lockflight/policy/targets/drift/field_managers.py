@@ -51,17 +51,17 @@ def added_by_others(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iter
     spec = desired.get("spec")
     if not isinstance(spec, Mapping) or not isinstance(spec.get("template"), Mapping):
         return
-    reported = set()
+    owned = (fields.get("f:spec") or {} for fields in _fields_of_others(live))
+    paths = dict.fromkeys(path for fields in owned for path in _added(fields, spec, live.get("spec"), ("spec",)))
+    yield from (path for path in paths if not _is_restart(path, live))
+
+
+def _fields_of_others(live: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """The FieldsV1 of each field manager that is neither the deployer nor a controller."""
+    expected = (HELM, deployer_of(live), *_CONTROLLERS, *CANARY_CONTROLLERS)
     for entry in _managed_entries(live):
-        if entry.get("manager") in (HELM, deployer_of(live), *_CONTROLLERS, *CANARY_CONTROLLERS) or entry.get(
-            "subresource"
-        ):
-            continue
-        fields = (entry.get("fieldsV1") or {}).get("f:spec") or {}
-        for path in _added(fields, spec, live.get("spec"), ("spec",)):
-            if path not in reported and not _is_restart(path, live):
-                reported.add(path)
-                yield path
+        if entry.get("manager") not in expected and not entry.get("subresource"):
+            yield entry.get("fieldsV1") or {}
 
 
 def _is_restart(path: Path, live: Mapping[str, Any]) -> bool:
@@ -98,11 +98,9 @@ def written_at(live: Mapping[str, Any], path: Path = ()) -> str:
 def changed_by_others(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iterator[Path]:
     """Fields of pod templates that the manifest has, and that another field manager has written since."""
     pods = [path for path, _ in pod_specs(desired)]
-    for entry in _managed_entries(live) if pods else ():
-        is_controller = entry.get("manager") in (*_CONTROLLERS, *CANARY_CONTROLLERS) or entry.get("subresource")
-        if not is_controller and entry.get("manager") not in (HELM, deployer_of(live)):
-            paths = _changed(entry.get("fieldsV1") or {}, desired, live, ())
-            yield from (path for path in paths if any(path[: len(pod)] == pod for pod in pods))
+    for fields in _fields_of_others(live) if pods else ():
+        paths = _changed(fields, desired, live, ())
+        yield from (path for path in paths if any(path[: len(pod)] == pod for pod in pods))
 
 
 def manager_of(live: Mapping[str, Any], path: Path) -> str:
@@ -158,7 +156,7 @@ def hand_over_to_helm(live: Mapping[str, Any], managers: Collection[str]) -> Seq
     entries, own = _entries_with_helm(live)
     for entry in entries:
         if entry is not own and entry.get("manager") in managers and not entry.get("subresource"):
-            _merge(own, "fieldsV1", entry.pop("fieldsV1", {}))
+            merge_fields(own.setdefault("fieldsV1", {}), entry.pop("fieldsV1", {}))
     return [entry for entry in entries if entry.get("fieldsV1")]
 
 
@@ -305,13 +303,12 @@ def _remove_branch(fields: dict[str, Any], keys: Sequence[str]) -> Any:
 
 
 def _insert_branch(fields: dict[str, Any], keys: Sequence[str], branch: Any) -> None:
-    *parents, last_key = keys
-    for key in parents:
+    for key in keys:
         fields = fields.setdefault(key, {})
-    _merge(fields, last_key, branch)
+    merge_fields(fields, branch)
 
 
-def _merge(fields: dict[str, Any], key: str, branch: Mapping[str, Any]) -> None:
-    existing = fields.setdefault(key, {})
-    for name, children in branch.items():
-        _merge(existing, name, children)
+def merge_fields(fields: dict[str, Any], more: Mapping[str, Any]) -> None:
+    """Add a copy of one set of FieldsV1 to another."""
+    for key, children in more.items():
+        merge_fields(fields.setdefault(key, {}), children)

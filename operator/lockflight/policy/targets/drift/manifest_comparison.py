@@ -14,9 +14,10 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.api.address import namespace_in
-from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION, Manifest
+from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION, Manifest, shortened
 from lockflight.api.environment_rules import DriftField, DriftObject
 from lockflight.api.profiles import PodAdditions
+from lockflight.api.schema import annotation
 from lockflight.formats.findings import drift_description
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.numbers import is_same_number
@@ -273,7 +274,7 @@ def _digest(value: Any) -> str:
 
 def _short(value: Any) -> str:
     text = {True: "true", False: "false"}[value] if isinstance(value, bool) else str(value)
-    return text if len(text) <= 256 else f"{text[:255]}…"
+    return shortened(text, 256)
 
 
 def _readable(path: Path, obj: Any) -> str:
@@ -355,6 +356,7 @@ def _equal(before: Any, now: Any, _: str) -> bool:
 
 
 _MAX_LISTED: Final = 8
+_MAX_DESCRIBED: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -458,10 +460,10 @@ def drift_status(differences: Sequence[Difference]) -> tuple[DriftObject, ...]:
     )
 
 
-def describe_differences(differences: Sequence[Difference], count: int = 0, limit: int = 3) -> str:
+def describe_differences(differences: Sequence[Difference], count: int = 0) -> str:
     """The first few differences as one sentence."""
-    unlisted = max(count, len(differences)) - limit
-    return "; ".join(map(str, differences[:limit])) + (f"; and {unlisted} more" if unlisted > 0 else "")
+    unlisted = max(count, len(differences)) - _MAX_DESCRIBED
+    return "; ".join(map(str, differences[:_MAX_DESCRIBED])) + (f"; and {unlisted} more" if unlisted > 0 else "")
 
 
 def _added_fields(desired: Mapping[str, Any], live: Mapping[str, Any]) -> list[Pair]:
@@ -523,19 +525,15 @@ def compare_with_manifests(  # noqa: PLR0913
         for pod in pods:
             if _made_from_template(ref, pod) and not may_be_outdated(live_object, pod):
                 result += _in_pod(with_template, pod, injected, ignored, additions, config_maps)
-    return tuple(map(_has_known_writer, result))
+    return tuple(map(_with_note_on_image, result))
 
 
 def break_glass_writes(live: Mapping[Ref, Mapping[str, Any]]) -> tuple[Difference, ...]:
     """Objects that somebody changed in a break-glass session."""
-    people = {
-        ref: ((obj.get("metadata") or {}).get("annotations") or {}).get(BREAK_GLASS_WRITER_ANNOTATION)
-        for ref, obj in live.items()
-    }
     return tuple(
         Difference(ref, "", f"was written by {person} with emergency access", by=person)
-        for ref, person in people.items()
-        if person
+        for ref, obj in live.items()
+        if (person := annotation(obj, BREAK_GLASS_WRITER_ANNOTATION))
     )
 
 
@@ -560,7 +558,7 @@ def _added_image(path: tuple[str | int, ...], before: Any, now: Any) -> str | No
     return str(now["image"]) if added and now.get("image") else None
 
 
-def _has_known_writer(difference: Difference) -> Difference:
+def _with_note_on_image(difference: Difference) -> Difference:
     """Add to the difference of an added container that its image is not an allowed one."""
     allow = ", which entry.images.local lacks" if difference.adds_image else ""
     return replace(difference, what=difference.what + allow)

@@ -4,11 +4,12 @@ Helm only upgrades or uninstalls objects that have its label and annotations. Lo
 object that kubectl or Argo CD created, to move one between Helm releases, or to keep one from being uninstalled.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.common import GROUP
+from lockflight.api.schema import annotation
 from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.targets.drift.facts import Path
 from lockflight.policy.targets.drift.field_managers import HELM, hand_over_to_helm, keep_from_deployer
@@ -42,16 +43,15 @@ def metadata_to_take_over(live: Mapping[str, Any], namespace: str, helm_release:
 
     None if it is outside of the namespace, or belongs to a controller or to another Helm release.
     """
-    metadata = live["metadata"]
-    owner = {_RELEASE_NAME: helm_release, _RELEASE_NAMESPACE: namespace}
+    metadata, adopted = live["metadata"], metadata_to_adopt(namespace, helm_release)
     annotations = metadata.get("annotations") or {}
     if (
         metadata.get("namespace") != namespace
         or any(reference.get("controller") for reference in metadata.get("ownerReferences") or ())
-        or any(annotations.get(key, value) != value for key, value in owner.items())
+        or any(annotations.get(key, value) != value for key, value in adopted["annotations"].items())
     ):
         return None
-    return {"labels": {_MANAGED_BY: "Helm"}, "annotations": owner, "managedFields": hand_over_to_helm(live, _APPLIERS)}
+    return {**adopted, "managedFields": hand_over_to_helm(live, _APPLIERS)}
 
 
 def keeping_ignored_fields(
@@ -99,12 +99,8 @@ def metadata_to_leave_behind() -> dict[str, Any]:
     return {"labels": {_MANAGED_BY: None}}
 
 
-def created_before(objects: Iterable[Mapping[str, Any]], time: datetime) -> Sequence[str]:
-    """Kind and name of the objects that are older than ``time`` and that uninstalling would delete."""
-    return sorted(
-        f"{obj['kind']} {metadata['name']}"
-        for obj in objects
-        if (created := (metadata := obj["metadata"]).get("creationTimestamp"))
-        and datetime.fromisoformat(created) < time
-        and (metadata.get("annotations") or {}).get("helm.sh/resource-policy") != "keep"
-    )
+def is_older_and_not_kept(live: Mapping[str, Any], time: datetime) -> bool:
+    """Whether the object is older than ``time``, and uninstalling would delete it."""
+    created = live["metadata"].get("creationTimestamp")
+    is_older = bool(created) and datetime.fromisoformat(created) < time
+    return is_older and annotation(live, "helm.sh/resource-policy") != "keep"

@@ -14,7 +14,7 @@ from typing import Final
 from lockflight.api.common import Manifest
 from lockflight.api.health import EVICTED, Crash, CrashSeries, TargetHealth
 from lockflight.api.schema import at
-from lockflight.policy.targets.health.pod_status import condition_of, times
+from lockflight.policy.targets.health.pod_status import condition_of, time_of, times
 
 _MIN_CRASHES: Final = 3
 _MIN_LENGTH: Final = timedelta(minutes=2)
@@ -154,15 +154,15 @@ def _containers(pod: Manifest) -> Iterator[tuple[Manifest, bool]]:
 def _crashed(pod: Manifest, container: Manifest, after: datetime, *, may_complete: bool) -> CrashedContainer | None:
     state = container.get("state") or {}
     ended = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
-    finished_at, exit_code = _time(ended.get("finishedAt")), int(ended.get("exitCode") or 0)
+    finished_at, exit_code = time_of(ended.get("finishedAt")), int(ended.get("exitCode") or 0)
     is_harmless = ended.get("reason") in _LOST_WITH_NODE or (may_complete and exit_code == 0)
     if finished_at is None or finished_at <= after or is_harmless:
         return None
-    created_at = min(_time(pod["metadata"].get("creationTimestamp")) or finished_at, finished_at)
-    started_at = _time(ended.get("startedAt"))
+    created_at = min(time_of(pod["metadata"].get("creationTimestamp")) or finished_at, finished_at)
+    started_at = time_of(ended.get("startedAt"))
     # A container that could not be started has the start of 1970.
     last_run = finished_at - started_at if started_at is not None and started_at.timestamp() > 0 else timedelta()
-    restarted_at = _time((state.get("running") or {}).get("startedAt"))
+    restarted_at = time_of((state.get("running") or {}).get("startedAt"))
     reason = None if ended.get("reason") in _SAYS_NOTHING else str(ended["reason"])[:64]
     name, count = str(container.get("name")), int(container.get("restartCount") or 0) + (restarted_at is None)
     return CrashedContainer(
@@ -173,10 +173,6 @@ def _crashed(pod: Manifest, container: Manifest, after: datetime, *, may_complet
         restarted_at=restarted_at,
         repeats=count > 1 and last_run < _MAX_RUN and finished_at - last_run > after,
     )
-
-
-def _time(text: object) -> datetime | None:
-    return datetime.fromisoformat(text) if isinstance(text, str) and text else None
 
 
 # Pods that were evicted for exceeding their own limits. That is a crash, unlike a drain or pressure on the node.

@@ -38,7 +38,7 @@ from lockflight.policy.targets.health.crashes import (
     restarts_of,
 )
 from lockflight.policy.targets.health.interruptions import merge_interruptions, with_brief_outage
-from lockflight.policy.targets.health.pod_status import condition_of, readiness_changes, times
+from lockflight.policy.targets.health.pod_status import condition_of, controller_of, readiness_changes, times
 
 _KINDS: Final = {
     *(("apps", kind) for kind in ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")),
@@ -299,11 +299,7 @@ def _pods_by_workload(refs: Iterable[Ref], pods: Iterable[Manifest]) -> dict[Ref
 
 
 def _possible_owners(pod: Manifest) -> Iterator[tuple[str, str]]:
-    owner = next((each for each in at(pod, "metadata", "ownerReferences") or () if each.get("controller")), None)
-    if owner is None:
-        yield "Pod", str(at(pod, "metadata", "name"))
-        return
-    kind, name = str(owner.get("kind")), str(owner.get("name"))
+    kind, name = controller_of(pod)
     yield kind, name
     if kind == "ReplicaSet":
         yield from ((each, name.rpartition("-")[0]) for each in ("Deployment", "Rollout"))

@@ -4,11 +4,12 @@
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from lockflight.api.common import shortened
+from lockflight.policy.targets.health.pod_status import condition_of
 
 _PULL: Final = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"})
 _CREATE: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
@@ -47,27 +48,20 @@ def stock_phrases(message: object) -> str:
     return one_line(" … ".join(dict.fromkeys(_STOCK_PHRASES.findall(str(message or "")))))
 
 
-def pod_problems(pods: Sequence[Mapping[str, Any]], workloads: Collection[str]) -> tuple[PodProblem, ...]:
-    """Problems of the pods of ``workloads``: not scheduled, container not started, or crashing."""
-    problems = []
-    for pod in sorted(pods, key=lambda pod: str(pod["metadata"].get("name", ""))):
-        name = str(pod["metadata"].get("name", ""))
-        if pod["metadata"].get("deletionTimestamp") or not _belongs_to_workload(name, workloads):
-            continue
-        problems += [PodProblem(name, kind, text) for kind, text in _scheduling_problem(pod)] or list(
-            _container_problem(name, pod)
-        )
-    return tuple(problems)
+def pod_problems(pod: Mapping[str, Any]) -> tuple[PodProblem, ...]:
+    """The problems in the status of a pod: it is not scheduled, or a container does not start, or crashes."""
+    name, scheduled = str(pod["metadata"].get("name")), condition_of(pod, "PodScheduled")
+    if scheduled.get("status") != "False":
+        return tuple(_container_problem(name, pod))
+    cause = one_line(scheduled.get("message") or scheduled.get("reason"))
+    return (PodProblem(name, "Unschedulable", f"cannot be scheduled: {cause}"),)
 
 
-def rejected_pods(deployments: Iterable[Mapping[str, Any]]) -> tuple[PodProblem, ...]:
-    """Deployments whose pods are rejected by a quota or an admission rule."""
-    return tuple(
-        quoting(str(each["metadata"].get("name", "")), "refused", "cannot be created", row.get("message"))
-        for each in deployments
-        for row in (each.get("status") or {}).get("conditions") or ()
-        if (row.get("type"), row.get("status")) == ("ReplicaFailure", "True")
-    )
+def rejected_pods(workload: Mapping[str, Any]) -> PodProblem | None:
+    """The problem of a Deployment whose pods are rejected by a quota or an admission rule."""
+    name, failure = str(workload["metadata"].get("name", "")), condition_of(workload, "ReplicaFailure")
+    is_refused = failure.get("status") == "True"
+    return quoting(name, "refused", "cannot be created", failure.get("message")) if is_refused else None
 
 
 def describe_problems(problems: Sequence[PodProblem]) -> str:
@@ -75,16 +69,6 @@ def describe_problems(problems: Sequence[PodProblem]) -> str:
     first, pods = problems[0], len({each.pod for each in problems})
     other_pods = f" (and {pods - 1} more)" if pods > 1 else ""
     return f"{'Pods of' if first.kind == 'refused' else first.of} {first.pod}{other_pods}: {first.text}"
-
-
-def _belongs_to_workload(pod: str, workloads: Collection[str]) -> bool:
-    return any(pod == name or pod.startswith(f"{name}-") for name in workloads)
-
-
-def _scheduling_problem(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    for row in (pod.get("status") or {}).get("conditions") or ():
-        if row.get("type") == "PodScheduled" and row.get("status") == "False":
-            yield "Unschedulable", f"cannot be scheduled: {one_line(row.get('message') or row.get('reason'))}"
 
 
 def _container_problem(pod_name: str, pod: Mapping[str, Any]) -> Iterator[PodProblem]:

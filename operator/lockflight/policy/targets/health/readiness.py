@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
-from lockflight.api.schema import map_at
+from lockflight.api.schema import map_at, maps_at
 from lockflight.policy.plans.model import Ref
 
 _JUDGED_ELSEWHERE: Final = (("argoproj.io", "Rollout"), ("flagger.app", "Canary"))
@@ -147,6 +147,4 @@ def _strategy(spec: Manifest) -> object:
 
 
 def _condition(status: Manifest, name: str) -> Manifest:
-    conditions = status.get("conditions")
-    found = map(map_at, conditions if isinstance(conditions, list) else ())
-    return next((each for each in found if each.get("type") == name), {})
+    return next((each for each in maps_at(status, "conditions") if each.get("type") == name), {})

@@ -23,6 +23,7 @@ from lockflight.policy.targets.health.pod_problems import (
     rejected_pods,
     stock_phrases,
 )
+from lockflight.policy.targets.health.pod_status import controller_of, time_of
 from lockflight.policy.targets.health.readiness import not_ready
 
 STARTING: Final = "starting"
@@ -46,7 +47,7 @@ class Sighting:
 
 def suspects(awaited: Collection[Ref], seen: Sighting) -> tuple[Ref, ...]:
     """The objects that have to be read to find the problems of ``awaited``, in whose names * stands for any text."""
-    named = {_subject(event) for event in seen.events} | {_owner(pod) for pod in seen.pods}
+    named = {_subject(event) for event in seen.events} | {controller_of(pod) for pod in seen.pods}
     found = [ref for ref in awaited if "*" not in ref.name and ref.kind in _MAKE_PODS]
     for ref in awaited:
         found += [replace(ref, name=name) for kind, name in named if kind == ref.kind and fnmatchcase(name, ref.name)]
@@ -90,11 +91,11 @@ def _workload_problem(
     ref: Ref, obj: Manifest, pods: Sequence[Manifest], events: Sequence[Manifest]
 ) -> Iterator[PodProblem]:
     """Yield the problem that the workload's controller reports, unless it has created a pod since."""
-    if refused := rejected_pods([obj]):
+    if refused := rejected_pods(obj):
         # The condition keeps the first cause, and the events of a Deployment's ReplicaSets have the current one.
         of_sets = (e for e in events if _is_replica_set(*_subject(e), ref) and e.get("reason") == "FailedCreate")
         event = _latest(of_sets)
-        yield quoting(ref.name, "refused", "cannot be created", event.get("message")) if event else refused[0]
+        yield quoting(ref.name, "refused", "cannot be created", event.get("message")) if event else refused
         return
     event = _latest(_about(obj, ref.kind, events)) if ref.kind != "Pod" else None
     if event is None:
@@ -122,7 +123,7 @@ def _pod_problem(pod: Manifest, events: Sequence[Manifest]) -> Iterator[PodProbl
     if status.get("phase") == "Failed" and status.get("reason"):
         yield _said(name, "failed", status, "has failed")
         return
-    stated = pod_problems([pod], [name])
+    stated = pod_problems(pod)
     yield from stated
     init_containers = status.get("initContainerStatuses") or ()
     containers = (*init_containers, *(status.get("containerStatuses") or ()))
@@ -163,18 +164,12 @@ def _current(pods: Sequence[Manifest], workload: Manifest | None) -> list[Manife
 
 
 def _workload_of(pod: Manifest, refs: Collection[Ref]) -> Ref | None:
-    kind, name = _owner(pod)
+    kind, name = controller_of(pod)
     owners = [ref for ref in refs if (ref.kind, ref.name) == (kind, name) or _is_replica_set(kind, name, ref)]
     is_orphan = kind == "Pod" and not is_hook(pod)
     may_be_indirect = (ref for ref in refs if _is_custom(ref) or (is_orphan and ref.kind in _MAKE_PODS))
     by_name = (ref for ref in may_be_indirect if _is_named_after(pod, ref))
     return max(owners or by_name, key=lambda ref: len(ref.name), default=None)
-
-
-def _owner(pod: Manifest) -> tuple[str, str]:
-    """Kind and name of its controller; its own if it has none."""
-    owner = next((each for each in pod["metadata"].get("ownerReferences") or () if each.get("controller")), None)
-    return (str(owner.get("kind")), str(owner.get("name"))) if owner else ("Pod", str(pod["metadata"].get("name")))
 
 
 def _is_replica_set(kind: str, name: str, of: Ref) -> bool:
@@ -227,11 +222,11 @@ def _latest(events: Iterable[Manifest]) -> Manifest | None:
 
 def _seen_at(event: Manifest) -> datetime:
     repeated = (event.get("series") or {}).get("lastObservedTime")
-    return _time(repeated or event.get("lastTimestamp") or event.get("eventTime")) or _created_at(event)
+    return time_of(repeated or event.get("lastTimestamp") or event.get("eventTime")) or _created_at(event)
 
 
 def _created_at(obj: Manifest) -> datetime:
-    return _time((obj.get("metadata") or {}).get("creationTimestamp")) or LONG_AGO
+    return time_of((obj.get("metadata") or {}).get("creationTimestamp")) or LONG_AGO
 
 
 def _changed_at(obj: Manifest | None) -> datetime:
@@ -239,8 +234,4 @@ def _changed_at(obj: Manifest | None) -> datetime:
     if obj is None:
         return LONG_AGO
     own = (entry for entry in obj["metadata"].get("managedFields") or () if entry.get("manager") == deployer_of(obj))
-    return max((_time(entry.get("time")) or LONG_AGO for entry in own), default=_created_at(obj))
-
-
-def _time(text: object) -> datetime | None:
-    return datetime.fromisoformat(text) if isinstance(text, str) and text else None
+    return max((time_of(entry.get("time")) or LONG_AGO for entry in own), default=_created_at(obj))

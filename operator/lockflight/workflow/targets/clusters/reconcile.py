@@ -8,7 +8,12 @@ from lockflight.api.address import cluster_of
 from lockflight.api.cluster import DEFAULT_KEY, Cluster, ClusterStatus, KubeconfigRef
 from lockflight.api.common import Condition, condition, find, merge
 from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess, KubeconfigError, read_kubeconfig
-from lockflight.policy.targets.clusters.readiness import clock_difference, how_to_replace, ready_condition
+from lockflight.policy.targets.clusters.readiness import (
+    clock_difference,
+    how_to_replace,
+    not_ready_condition,
+    ready_condition,
+)
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Severity
@@ -29,7 +34,7 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
     name, now = cluster.metadata.name, deps.clock.now()
     if cluster.metadata.namespace != deps.options.root_namespace:
         text = f"a Cluster only has an effect in {deps.options.root_namespace}: create it there, and delete this one"
-        ready = _not_ready(cluster, reasons.NOT_IN_ROOT_NAMESPACE, text, now)
+        ready = not_ready_condition(cluster, reasons.NOT_IN_ROOT_NAMESPACE, text, now)
         await write_status(deps, cluster, _with_conditions(cluster, [ready]))
         return None
     ref = cluster.spec.kubeconfig_secret_ref
@@ -89,7 +94,7 @@ def _unreachable(cluster: Cluster, problem: PortError, credentials: Credentials 
     else:
         connection = f"credentials in Secret {ref.name}" if ref is not None else "Deployment lockflight-agent there"
         advice = f"Check the network and the {connection}, and that the chart lockflight-target is installed"
-    return _not_ready(cluster, reasons.UNREACHABLE, f"{problem}. {advice}", now)
+    return not_ready_condition(cluster, reasons.UNREACHABLE, f"{problem}. {advice}", now)
 
 
 def _next_attempt(cluster: Cluster, now: datetime, longest: timedelta) -> datetime:
@@ -116,15 +121,15 @@ async def _read_access(deps: Deps, cluster: Cluster, ref: KubeconfigRef) -> Clus
         text = await deps.hub.config("Secret", root, ref.name, key)
     except RefusedError:
         message = f"the operator may not read Secret {ref.name}: add it to clusters.secretNames of the operator's chart"
-        return _not_ready(cluster, reasons.KUBECONFIG_MISSING, message, now)
+        return not_ready_condition(cluster, reasons.KUBECONFIG_MISSING, message, now)
     if text is None:
         message = f"Secret {ref.name} in {root} does not exist, or has no key {key}: create it with the kubeconfig"
-        return _not_ready(cluster, reasons.KUBECONFIG_MISSING, message, now)
+        return not_ready_condition(cluster, reasons.KUBECONFIG_MISSING, message, now)
     try:
         return read_kubeconfig(text)
     except KubeconfigError as error:
         message = f"the kubeconfig in Secret {ref.name} cannot be used: {error}"
-        return _not_ready(cluster, reasons.KUBECONFIG_INVALID, message, now)
+        return not_ready_condition(cluster, reasons.KUBECONFIG_INVALID, message, now)
 
 
 def _update_namespaces(deps: Deps, name: str, contact: Contact) -> None:
@@ -193,12 +198,6 @@ def _guarded_condition(deps: Deps, cluster: Cluster) -> Condition | None:
         "; ".join(failed) + fixes if failed else f"the admission policies are unchanged and enforced{advice}",
         generation=cluster.metadata.generation,
         now=deps.clock.now(),
-    )
-
-
-def _not_ready(cluster: Cluster, reason: str, message: str, now: datetime) -> Condition:
-    return condition(
-        reasons.READY, status=False, reason=reason, message=message, generation=cluster.metadata.generation, now=now
     )
 
 

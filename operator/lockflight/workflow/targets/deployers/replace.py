@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
+from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest, format_duration
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.replacing import MAX_REPLACED
@@ -23,11 +24,12 @@ from lockflight.policy.plans.immutable import (
 )
 from lockflight.policy.plans.model import PlannedComponent, Ref, deployer_user
 from lockflight.policy.plans.one_way import is_replaced_to_return
-from lockflight.policy.plans.replacing import belongs_to, is_unbound, orphans_dependents, pods_in_the_way
+from lockflight.policy.plans.replacing import is_unbound, orphans_dependents, pods_in_the_way
 from lockflight.policy.plans.writers import with_keys
 from lockflight.policy.promotions.pruning import by_identity, identity, is_spared
 from lockflight.policy.targets.drift.facts import DATA_FIELDS, has_pods, ref_of
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
+from lockflight.policy.targets.drift.ownership import owner_of
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.plans.writers import ignored_in, read_roles, writers_in
@@ -168,7 +170,7 @@ async def _replace(run: Run, helm_release: str, obj: Manifest, objects: Objects,
     if has_data or (refusal is None and name not in before):
         return
     if refusal is not None:
-        if not any(belongs_to(refusal.live, each, run.namespace) for each in own_helm_releases(run)):
+        if owner_of(refusal.live, namespace_in(run.namespace)) not in own_helm_releases(run):
             msg = f"it does not belong to Helm release {helm_release}: rename it in the chart"
             raise _NotReplacedError(msg)
         await set_keys_aside(run, obj, refusal.live, objects)

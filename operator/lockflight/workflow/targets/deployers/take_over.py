@@ -13,7 +13,11 @@ from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.rules.tightening import drift_ignored_fields
 from lockflight.policy.targets.drift.facts import is_temporary, ref_of
-from lockflight.policy.targets.drift.ownership import created_before, keeping_ignored_fields, metadata_to_take_over
+from lockflight.policy.targets.drift.ownership import (
+    is_older_and_not_kept,
+    keeping_ignored_fields,
+    metadata_to_take_over,
+)
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.targets.deployers.live_metadata import edit_metadata
 from lockflight.workflow.targets.deployers.pruning import objects_that_stay
@@ -45,11 +49,8 @@ async def why_not_uninstall(run: Run, revisions: Sequence[Revision]) -> str | No
         return None
     recorded = await run.deps.helm.recorded(run.namespace, first.helm_release, first.revision)
     refs = [ref_of(obj, run.namespace) for obj in (recorded.objects if recorded else ()) if not is_temporary(obj)]
-    older = [
-        ref
-        for ref, live in (await run.deps.target.metadata(run.namespace, refs)).items()
-        if created_before([live], first.created_at)
-    ]
+    found = await run.deps.target.metadata(run.namespace, refs)
+    older = [ref for ref, live in found.items() if is_older_and_not_kept(live, first.created_at)]
     staying = await objects_that_stay(run, first, older) if older else ()
     older = [ref for ref in older if ref not in staying]
     if not older:

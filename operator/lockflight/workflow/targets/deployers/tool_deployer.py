@@ -28,7 +28,6 @@ from lockflight.policy.plans.data_objects import holds_data
 from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision, helm_labels, short_digest
 from lockflight.policy.plans.one_way import with_kept
-from lockflight.policy.plans.replacing import belongs_to
 from lockflight.policy.targets.deployers.artifact import (
     Artifact,
     build_artifact,
@@ -50,6 +49,7 @@ from lockflight.policy.targets.deployers.outside import (
 )
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
+from lockflight.policy.targets.drift.ownership import owner_of
 from lockflight.policy.targets.health.readiness import is_awaited, not_ready, stuck_pods
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.deployer import RecordIntent, Rollback
@@ -376,7 +376,7 @@ class ToolDeployer:
         return (await self._deps.target.live(self._component.namespace, refs, pods=False)).objects if refs else {}
 
     def _owns(self, live: Manifest) -> bool:
-        return belongs_to(live, self._component.helm_release, self._component.namespace)
+        return owner_of(live, namespace_in(self._component.namespace)) == self._component.helm_release
 
     async def _delete(self, live: Manifest) -> bool:
         await self._deps.fence()
