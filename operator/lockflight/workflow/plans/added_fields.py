@@ -16,6 +16,7 @@ from lockflight.policy.plans.model import Revision
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.rules.tightening import drift_mode
 from lockflight.ports.errors import PortError
+from lockflight.workflow.plans.recorded import objects_of
 from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
 from lockflight.workflow.runtime.deps import Deps
@@ -45,8 +46,7 @@ async def find_removed_fields(
     removals = []
     try:
         for revision in deployed:
-            recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-            objects = recorded.objects if recorded else ()
+            objects = await objects_of(deps, target, revision)
             for live, paths in await read_removed_fields(deps, target, spec, objects, revisions):
                 detail = join_names(map(to_pointer, paths), _MAX_NAMED)[:MAX_DETAIL]
                 name = object_name(live, target)[:MAX_NAME]

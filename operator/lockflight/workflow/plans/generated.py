@@ -18,7 +18,6 @@ from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.history.revisions import revision_for_charts
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.approved_objects import Objects
-from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.hooks import is_hook, with_helm_hooks
 from lockflight.policy.plans.model import PlannedComponent, Ref, Revision
 from lockflight.policy.plans.removals import hook_runs, is_scratch
@@ -29,6 +28,8 @@ from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
+from lockflight.workflow.plans.recorded import objects_of
+from lockflight.workflow.plans.rendering import apis_before
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
@@ -90,9 +91,6 @@ async def render_in_place(
     deps: Deps, planned: Planned, component: PlannedComponent, revision: int, installed: Objects
 ) -> Rendered:
     """Render the component as this revision, with a ``lookup`` that finds ``installed``. Raises RenderError."""
-    components = planned.plan.components
-    earlier = [planned.approved[each.name] for each in components[: components.index(component)]]
-    apis = await asyncio.to_thread(defined_apis, (obj for each in earlier for obj in each.of(revision).planned))
     job = HelmJob(
         namespace=planned.plan.namespace,
         helm_release=component.helm_release,
@@ -100,7 +98,7 @@ async def render_in_place(
         values=planned.rendered_with[component.name],
         timeout=timedelta(minutes=1),
         revision=revision,
-        apis=apis,
+        apis=await asyncio.to_thread(apis_before, planned, component, revision),
         installed=installed,
     )
     try:
@@ -167,8 +165,7 @@ def _planned_secrets(planned: Planned, numbers: Mapping[str, int]) -> dict[str, 
 
 
 async def _recorded(deps: Deps, target: str, revision: Revision) -> _Secrets:
-    recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-    return secrets_in(recorded.objects if recorded is not None else (), target)
+    return secrets_in(await objects_of(deps, target, revision), target)
 
 
 async def _read_live(deps: Deps, target: str, refs: Sequence[Ref]) -> _Secrets:

@@ -17,6 +17,7 @@ from lockflight.policy.plans.model import Revision
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import KnowsKinds
+from lockflight.workflow.plans.recorded import objects_of
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
@@ -37,8 +38,7 @@ async def check_revisions(
     objects = list(planned)
     try:
         for revision in filter(None, revisions):
-            recorded = await deps.revision_cache.recorded(deps.helm, namespace, revision)
-            objects += recorded.objects if recorded is not None else ()
+            objects += await objects_of(deps, namespace, revision)
         # Before a promotion starts, its plan has just read the cluster's APIs.
         gone = await find_gone_objects(deps, namespace, objects, fresh=False)
     except PortError:

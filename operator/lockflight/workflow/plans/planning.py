@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of
-from lockflight.api.common import STACK_LABEL
+from lockflight.api.common import STACK_LABEL, find
 from lockflight.api.deployer import Tool, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
@@ -76,13 +76,7 @@ class GivenValues:
 
 def why_not_planned(release: Release, environment: str) -> PlanProblem | None:
     """Why the release has no plan there, whatever its charts and values are."""
-    try:
-        if misfit := adopted_elsewhere(release, environment) or missing_overlay(release, environment):
-            return misfit
-        _resolved_chart_digests(release)
-    except _ProblemError as stop:
-        return stop.problem
-    return None
+    return adopted_elsewhere(release, environment) or missing_overlay(release, environment) or _why_unresolved(release)
 
 
 async def plan_for(  # noqa: PLR0913
@@ -120,7 +114,7 @@ async def plan_for(  # noqa: PLR0913
             environment=environment,
             effective=effective,
             target=target,
-            chart_digests=_resolved_chart_digests(release),
+            chart_digests={c.name: c.chart_digest for c in release.status.components},
             given=given,
             cluster=await cluster_scope(deps, environment, target),
             kept_images=kept,
@@ -445,21 +439,21 @@ async def cluster_scope(deps: Deps, environment: Environment, target: str) -> Cl
     )
 
 
-def _resolved_chart_digests(release: Release) -> dict[str, str]:
-    """The chart digests in the release's status, checked against its spec and its digest."""
+def _why_unresolved(release: Release) -> PlanProblem | None:
+    """Why the chart digests in the release's status cannot be used: they must match its spec and its digest."""
     digests = {c.name: c.chart_digest for c in release.status.components}
     if release.status.digest is None:
-        ready = next((c for c in release.status.conditions if c.type == "Ready"), None)
+        ready = find(release.status.conditions, reasons.READY)
         message = ready.message if ready else "its charts are not resolved yet"
-        raise _ProblemError(PlanProblem(reasons.RELEASE_NOT_READY, f"release {release.metadata.name}: {message}"))
+        return PlanProblem(reasons.RELEASE_NOT_READY, f"release {release.metadata.name}: {message}")
     for part in release.spec.parts():
         if part.name not in digests or part.chart.digest not in (None, digests[part.name]):
             msg = f"release {release.metadata.name}: status does not match spec for component {part.name}"
-            raise _ProblemError(PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True))
+            return PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True)
     if not has_its_digest(release, digests):
         msg = f"release {release.metadata.name}: status.digest does not match its content"
-        raise _ProblemError(PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True))
-    return digests
+        return PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True)
+    return None
 
 
 async def pull_chart(deps: Deps, release: Release, part: ChartComponent, digest: str) -> PulledChart:

@@ -13,7 +13,7 @@ from lockflight.api.promotion import PlannedComponentStatus
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.pointers import to_pointer
-from lockflight.policy.plans.approved_objects import pack_approval
+from lockflight.policy.plans.approved_objects import Objects, pack_approval
 from lockflight.policy.plans.building import component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.footprint import data_uses
@@ -48,6 +48,12 @@ class StoredRevision:
     def identity(self) -> Mapping[str, Any]:
         """The labels that replace the revision's values in a digest, because the values may be secret."""
         return {"recorded": [self.revision.helm_release, self.revision.release_digest, self.revision.plan]}
+
+
+async def objects_of(deps: Deps, target: str, revision: Revision) -> Objects:
+    """The objects of a revision, with its hooks; none if it is not readable."""
+    recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
+    return recorded.objects if recorded is not None else ()
 
 
 async def read_revision(deps: Deps, target: str, revision: Revision, contents: str) -> StoredRevision | PlanProblem:

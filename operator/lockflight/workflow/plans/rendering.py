@@ -16,7 +16,7 @@ from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.approved_objects import PackedApproval, pack_approval, random_names
 from lockflight.policy.plans.building import component_plan
-from lockflight.policy.plans.cluster_scoped import ClusterScope
+from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.hooks import with_helm_hooks
 from lockflight.policy.plans.images import with_images
@@ -31,6 +31,7 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.drift.facts import is_test_hook
 from lockflight.policy.targets.drift.manifest_comparison import affects_pods
 from lockflight.ports.helm import HelmJob, RenderError
+from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
 Objects = Sequence[Mapping[str, Any]]
@@ -156,6 +157,12 @@ def footprint_of(
     )
 
 
+def apis_before(planned: Planned, component: PlannedComponent, revision: int) -> frozenset[str]:
+    """The APIs that the CRDs of the plan's earlier components add, when they are applied as this revision."""
+    earlier = planned.plan.components[: planned.plan.components.index(component)]
+    return defined_apis(obj for each in earlier for obj in planned.approved[each.name].of(revision).planned)
+
+
 async def render_all(deps: Deps, job: HelmJob) -> Renderings:
     """Render the component for its installation and for an upgrade. Raises the same errors as ``render``.
 
@@ -191,7 +198,7 @@ def comparable_objects(objects: Iterable[Mapping[str, Any]]) -> tuple[Mapping[st
 
 
 async def read_sources(
-    deps: Deps, stack: str, effective: EffectiveEnvironment, *, secrets: bool = True, application: str = ""
+    deps: Deps, stack: str, effective: EffectiveEnvironment, *, secrets: bool = True, application: str
 ) -> list[Source]:
     """Read the ``valuesFrom`` that ``application`` gets in the selected cluster, lowest precedence first.
 

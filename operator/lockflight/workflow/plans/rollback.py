@@ -21,7 +21,6 @@ from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
-from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.hooks import runs_in_rollback
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.immutable import kind_and_name
@@ -57,7 +56,7 @@ from lockflight.workflow.plans.generated import keys_of_revision
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, GivenValues, plan_for, render_job
 from lockflight.workflow.plans.recorded import StoredRevision, bound_by_labels, plan_to_restore, read_revision
-from lockflight.workflow.plans.rendering import PlannedPart, Source, read_list, read_sources, render
+from lockflight.workflow.plans.rendering import PlannedPart, Source, apis_before, read_list, read_sources, render
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
@@ -428,8 +427,7 @@ class _Planner:
         objects = each.stored.recorded.objects if each.stored is not None else ()
         if await asyncio.to_thread(_has_other_images, planned, name, objects):
             return False
-        before = planned.plan.components[: planned.plan.components.index(row)]
-        apis = defined_apis(obj for other in before for obj in planned.approved[other.name].of(_UPGRADE).planned)
+        apis = apis_before(planned, row, _UPGRADE)
         job = render_job(self._release, each.part, planned.charts[name], planned.values[name], self._target, apis)
         job = replace(job, images=planned.images.references, revision=_UPGRADE)
         try:

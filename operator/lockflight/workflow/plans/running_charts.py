@@ -9,7 +9,6 @@ from dataclasses import replace
 
 from lockflight.api.release import Release
 from lockflight.policy.history.running_revisions import running_revision
-from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.footprint import rendered_objects
 from lockflight.policy.plans.model import Footprint, PlannedComponent, RenderedObject, Revision
 from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, restore_secrets
@@ -17,7 +16,7 @@ from lockflight.policy.promotions.gate_input import ApplicationReleases
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import RenderError
 from lockflight.workflow.plans.planning import pull_chart, render_job
-from lockflight.workflow.plans.rendering import render_twice, shown_error
+from lockflight.workflow.plans.rendering import apis_before, render_twice, shown_error
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
@@ -67,9 +66,7 @@ async def _render(
         return None
     if (key := (component.name, digest)) not in planned.running_charts:
         chart = await pull_chart(deps, release, part, digest)
-        components, target = planned.plan.components, planned.plan.namespace
-        earlier = [planned.approved[each.name] for each in components[: components.index(component)]]
-        apis = await asyncio.to_thread(defined_apis, (obj for each in earlier for obj in each.of(2).planned))
+        target, apis = planned.plan.namespace, await asyncio.to_thread(apis_before, planned, component, 2)
         job = replace(
             render_job(release, part, chart, planned.rendered_with[component.name], target, apis),
             images={**{row.name: row.reference for row in release.status.images}, **planned.images.references},

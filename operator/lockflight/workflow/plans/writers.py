@@ -17,6 +17,7 @@ from lockflight.policy.targets.access.ladder import has_on_call
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
 from lockflight.policy.targets.drift.facts import Path, is_temporary, ref_of
 from lockflight.policy.targets.drift.field_managers import assign_to_helm, changed_by_others
+from lockflight.workflow.plans.recorded import objects_of
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -51,8 +52,7 @@ async def read_roles(
     names = {each.helm_release for each in revisions} if any(map(keys_of_others, live)) else ()
     roles: list[Manifest] = []
     for revision in (each for name in names for each in revisions_in_effect(revisions, name) if each.promotion_uid):
-        recorded = await deps.revision_cache.recorded(deps.helm, namespace, revision)
-        roles += (obj for obj in (recorded.objects if recorded else ()) if rules_of([obj]))
+        roles += (obj for obj in await objects_of(deps, namespace, revision) if rules_of([obj]))
     return roles
 
 

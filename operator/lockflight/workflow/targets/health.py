@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 
 from lockflight.api import reasons
-from lockflight.api.common import STACK_LABEL, Manifest, Tier, parse_duration
+from lockflight.api.common import STACK_LABEL, Tier, parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.promotion import Action, Promotion
@@ -26,6 +26,7 @@ from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.clusters.readiness import problem_with_cluster
+from lockflight.workflow.targets.deployers.start_problems import read_warnings
 from lockflight.workflow.targets.drift.live_objects import read_application_revisions
 from lockflight.workflow.targets.drift.own_work import read_expected, work_stamp
 
@@ -133,17 +134,10 @@ async def _health(
             return gone(target, previous, f"it is not installed in {target.namespace}", now)
         if live is None:
             live = await deps.target.live(target.namespace, workloads.refs, pods=True) if workloads.refs else Live({})
-        events = await _warnings(deps, target) if needs_events(target, workloads, live.pods, now) else ()
+        events = await read_warnings(deps, target.namespace) if needs_events(target, workloads, live.pods, now) else ()
     except PortError as error:
         return unknown(target, previous, str(error), now)
     return observed_health(target, previous, workloads, live.objects, live.pods, now, events)
-
-
-async def _warnings(deps: Deps, target: TargetStatus) -> Sequence[Manifest]:
-    """Return the Warning events of the namespace; none if the deployer may not list them. Raises PortError."""
-    with suppress(RefusedError):
-        return await deps.target.warnings(target.namespace)
-    return ()
 
 
 async def _workloads(deps: Deps, environment: Environment, target: TargetStatus, stamp: str) -> Workloads | None:

@@ -11,6 +11,7 @@ from lockflight.policy.targets.access.selftest import AdmissionStatus
 from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.ports.errors import UnreachableError
+from lockflight.workflow.targets.access.selftest import GUARD
 from lockflight.workflow.targets.clusters import readiness
 from tests.fakes.clusters import FakeClusters, OtherCluster
 from tests.unit.policy import builders as b
@@ -105,9 +106,9 @@ async def test_a_central_argo_cd_counts_as_gone(environment: Any, objects: Any, 
 )
 async def test_a_namespace_is_tried_regularly_and_before_a_deployment(given: dict[str, Any], is_tried: bool) -> None:
     fleet = Fleet(b.FIVE[0])
-    fleet.eu.let_through = {readiness.GUARD}
+    fleet.eu.let_through = {GUARD}
     fleet.namespace("tools/other")
-    fleet.tools.let_through = {readiness.GUARD}
+    fleet.tools.let_through = {GUARD}
     fleet.namespace("eu/orphan", environment="deleted")
     namespace = fleet.namespace(ADDRESS, **given)
     assert await fleet.tried_after(0) == ([TARGET] if is_tried else [])
@@ -134,7 +135,7 @@ async def test_a_cluster_is_tested_again(fault: Any, seconds: int) -> None:
 
 async def test_many_namespaces_take_turns_and_keep_their_results_while_they_exist() -> None:
     fleet = Fleet()
-    fleet.eu.let_through = {readiness.GUARD}
+    fleet.eu.let_through = {GUARD}
     for number in range(18):
         fleet.namespace(f"eu/n{number}")
     assert len(await fleet.tried_after(0)) == 16

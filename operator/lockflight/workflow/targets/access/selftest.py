@@ -19,7 +19,7 @@ from typing import Any, Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of
+from lockflight.api.address import address_of, cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ENVIRONMENT_LABEL, GROUP, PROBE, Tier, find
 from lockflight.api.environment import Environment
@@ -154,10 +154,7 @@ async def check_promotion(deps: Deps, gate_input: PartialInput) -> AdmissionStat
 
 async def check_change(deps: Deps, change: ChangeRequest) -> AdmissionStatus:
     """Test now, with a forged approval of this change. Never raises PortError."""
-    meta = change.metadata
-    forged_object = {"namespace": meta.namespace, "kind": "ChangeRequest", "name": meta.name}
-    forged = [Forgery(policy=APPROVALS, body={"approvals": [_forged_entry()]}, **forged_object)]
-    _, probed = await asyncio.gather(_compare(deps), _run_probes(deps, forged))
+    _, probed = await asyncio.gather(_compare(deps), _run_probes(deps, [_forged_approval(change)]))
     return _combine(deps.self_test, probed)
 
 
@@ -167,8 +164,12 @@ def forgeries(gate_input: PartialInput) -> Iterable[Forgery]:
     forged_object = {"namespace": gate_input.stack, "kind": "Promotion", "name": promotion.metadata.name}
     yield Forgery(policy=SIGN_OFFS, body={"signOffs": [_forged_entry()]}, **forged_object)
     if change is not None:
-        forged_object |= {"kind": "ChangeRequest", "namespace": change.metadata.namespace, "name": change.metadata.name}
-        yield Forgery(policy=APPROVALS, body={"approvals": [_forged_entry()]}, **forged_object)
+        yield _forged_approval(change)
+
+
+def _forged_approval(change: ChangeRequest) -> Forgery:
+    meta, body = change.metadata, {"approvals": [_forged_entry()]}
+    return Forgery(policy=APPROVALS, kind="ChangeRequest", namespace=meta.namespace, name=meta.name, body=body)
 
 
 async def check_everything(deps: Deps) -> frozenset[str]:
@@ -308,7 +309,7 @@ async def _compare_with_shipped(deps: Deps, account: str, registered: Registered
 async def _probe_again(deps: Deps, stack: str, forgery: Forgery) -> AdmissionStatus:
     """Test one forgery, and keep its result."""
     async with deps.self_test.probing.taken(stack):
-        outcome = await _run_probe(deps, forgery)
+        outcome = await run_probe(deps, forgery)
     deps.self_test.results.setdefault(stack, {})[_key(forgery)] = outcome
     return outcome
 
@@ -322,7 +323,7 @@ def _result(deps: Deps, stack: str, forgery: Forgery) -> AdmissionStatus | None:
 
 
 async def _run_probes(deps: Deps, forgeries: Iterable[Forgery]) -> AdmissionStatus:
-    return joined(*await asyncio.gather(*(_run_probe(deps, forgery) for forgery in forgeries)))
+    return joined(*await asyncio.gather(*(run_probe(deps, forgery) for forgery in forgeries)))
 
 
 async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[None]) -> AdmissionStatus:
@@ -335,7 +336,7 @@ async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[Non
         versions = await _admission_versions(deps, forgery.kind)
         if versions is not None and earlier.versions == versions:
             return AdmissionStatus()
-    tested_at, outcome = deps.clock.now(), await _run_probe(deps, forgery)
+    tested_at, outcome = deps.clock.now(), await run_probe(deps, forgery)
     if outcome == AdmissionStatus():
         outcomes[key] = RefusedForgery(tested_at, versions)
     else:
@@ -353,10 +354,11 @@ async def _admission_versions(deps: Deps, kind: str) -> object:
     return (results.generation, crd) if results.registered is not None else None
 
 
-async def _run_probe(deps: Deps, forgery: Forgery) -> AdmissionStatus:
-    description = f"a forged {forgery.kind} in {forgery.namespace}"
+async def run_probe(deps: Deps, forgery: Forgery, cluster: str = "") -> AdmissionStatus:
+    """Send the forgery as a dry run, by default to the hub. Never raises PortError."""
+    description = f"a forged {forgery.kind} in {address_of(cluster, forgery.namespace)}"
     try:
-        policies = await deps.admission.refused_by(forgery)
+        policies = await (deps.clusters.admission(cluster) if cluster else deps.admission).refused_by(forgery)
     except PortError as error:
         return AdmissionStatus(unknown=(f"{description} did not reach policy {forgery.policy}: {error}",))
     if forgery.policy in policies:

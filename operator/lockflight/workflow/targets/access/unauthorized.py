@@ -30,6 +30,7 @@ from lockflight.policy.changes.unauthorized import (
     record_names,
 )
 from lockflight.policy.promotions.waves import removed_targets
+from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import (
     BreakGlassSession,
     GuardChange,
@@ -58,7 +59,7 @@ from lockflight.workflow.targets.access.openings import (
 _MAX_APPLICATION_CHARACTERS: Final = 40
 
 
-def stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
+def _stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
     """Return the name of a target's record. An existing one keeps the name that an earlier version gave it."""
     names = record_names(environment, application, number)
     return next((n for n in names if deps.store.get(ChangeRequest, environment.metadata.namespace, n)), names[0])
@@ -76,7 +77,7 @@ async def record_findings(
         return
     stack, name = environment.metadata.namespace, environment.metadata.name
     for number in itertools.count(1):
-        called = stored_record_name(deps, environment, application, number)
+        called = _stored_record_name(deps, environment, application, number)
         record = await deps.hub.get("ChangeRequest", stack, called)
         if record is None:
             record = await deps.hub.create(
@@ -103,21 +104,21 @@ async def record_findings(
 
 def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[UnauthorizedWrite]) -> bool:
     """Whether the store has all findings: in the newest record, or in a full one that a later one continues."""
-    records = list(_records_of(deps, environment, application))
+    records = list(records_of(deps, environment, application))
     recorded = [row for each in records if each is records[-1] or record_is_full(each) for row in each.status.findings]
     return not missing_findings(recorded, findings, deps.clock.now())
 
 
 def newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
     """The latest ChangeRequest that records the target's unauthorized changes, or None."""
-    return next(reversed(list(_records_of(deps, environment, application))), None)
+    return next(reversed(list(records_of(deps, environment, application))), None)
 
 
-def _records_of(deps: Deps, environment: Environment, application: str) -> Iterator[ChangeRequest]:
+def records_of(deps: Deps, environment: Environment, application: str) -> Iterator[ChangeRequest]:
     """Yield the target's records, oldest first."""
     stack = environment.metadata.namespace
     for number in itertools.count(1):
-        record = deps.store.get(ChangeRequest, stack, stored_record_name(deps, environment, application, number))
+        record = deps.store.get(ChangeRequest, stack, _stored_record_name(deps, environment, application, number))
         if record is None:
             return
         if is_record_of(record, environment, application):
@@ -289,7 +290,7 @@ async def _record_break_glass(
 
     Opening the guard again, or extending the time, is a new finding.
     """
-    until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
+    until = until_text(session.until)
     finding = UnauthorizedWrite(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
     running = {row.application for row in environment.installed if row.namespace == namespace}
     applications = sorted(running) or [_application_of(environment, namespace)]

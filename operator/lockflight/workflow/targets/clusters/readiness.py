@@ -5,6 +5,7 @@ As on the hub (``access/selftest.py``), the policies are compared with the shipp
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Final
 
@@ -31,7 +32,7 @@ from lockflight.policy.targets.deployers.objects import Site, ToolObjects
 from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import ClusterTest
-from lockflight.workflow.targets.access.selftest import GUARD, guard_forgery
+from lockflight.workflow.targets.access.selftest import guard_forgery, run_probe
 
 _INTERVAL: Final = timedelta(minutes=1)
 _AFTER_FAILURE: Final = timedelta(seconds=10)
@@ -192,13 +193,5 @@ def _fix(deps: Deps, cluster: str) -> Advice:
 
 async def _probe(deps: Deps, address: str) -> AdmissionStatus:
     """Send a write to a guarded namespace that the guard has to refuse, as a dry run."""
-    forgery, forged_object = guard_forgery(namespace_in(address)), f"a forged ConfigMap in {address}"
-    try:
-        policies = await deps.clusters.admission(cluster_of(address)).refused_by(forgery)
-    except PortError as error:
-        return AdmissionStatus(unknown=(f"{forged_object} did not reach policy {GUARD}: {error}",))
-    if GUARD in policies:
-        return AdmissionStatus()
-    outcome = f"refused by {', '.join(policies)} only" if policies else "let through"
-    problem = f"{forged_object} was {outcome}, not refused by policy {GUARD}"
-    return AdmissionStatus(problems=(problem,), fixes=(_fix(deps, cluster_of(address)),))
+    result = await run_probe(deps, guard_forgery(namespace_in(address)), cluster_of(address))
+    return replace(result, fixes=(_fix(deps, cluster_of(address)),)) if result.problems else result

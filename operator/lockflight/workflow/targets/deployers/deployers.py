@@ -68,10 +68,8 @@ async def stop_tools(deps: Deps, component: Component, timeout: timedelta) -> He
     try:
         with action_on(deps, component, timeout) as steps:
             await steps.unpin_tools()
-    except ActionError as error:
-        return error.result()
-    except RefusedError as error:
-        return ActionError(f"the API server refused a request: {error}").result()
+    except (ActionError, RefusedError) as error:
+        return ActionError.of(error).result()
     return None
 
 
@@ -157,10 +155,8 @@ class HelmDeployer:
                 await steps.take_fields([*applied_by_tools, *self._component.transfer.taken], DeployerType.HELM)
                 steps.check_canceled()
                 result = await self._run_helm(action)
-            except ActionError as error:
-                result = error.result()
-            except RefusedError as error:
-                result = ActionError(f"the API server refused a request: {error}").result()
+            except (ActionError, RefusedError) as error:
+                result = ActionError.of(error).result()
         if pinned and result.outcome is not HelmOutcome.SUCCEEDED and not await self._has_new_revision():
             # There is nothing to roll back, so nothing else would let the tool continue.
             await pin_again(self._deps, self._component, action.timeout, pinned)

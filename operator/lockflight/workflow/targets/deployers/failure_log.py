@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from lockflight.api.common import Manifest
-from lockflight.policy.history.revisions import newest_revision
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.health.failure_logs import (
     FailingContainer,
@@ -18,7 +17,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import ReadsLogs
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.targets.deployers.start_problems import Awaited
+from lockflight.workflow.targets.deployers.start_problems import Awaited, newest_recorded
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +61,5 @@ async def _secrets(deps: Deps, awaited: Awaited, pod: Manifest) -> list[Manifest
     for name in names:
         # One at a time: a list would have all of Helm's storage.
         secrets += (await deps.target.live(namespace, [Ref("v1", "Secret", name)], pods=False)).objects.values()
-    revision = newest_revision(await deps.helm.revisions(namespace, None), awaited.helm_release)
-    recorded = revision and await deps.helm.recorded(namespace, awaited.helm_release, revision.revision)
+    recorded = await newest_recorded(deps, awaited)
     return secrets + [obj for obj in (recorded.objects if recorded else ()) if obj.get("kind") == "Secret"]

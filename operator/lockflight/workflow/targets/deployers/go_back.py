@@ -66,14 +66,8 @@ async def with_kept_fields[Action: HelmJob | Rollback](run: Run, helm_release: s
             kept += await find_kept_values(run.deps, run.namespace, obj, refusal)
             earlier = tuple(field for field in earlier if field.object != kind_and_name(obj))
     fields = (*(each.status for each in kept), *earlier) or None
-    components = tuple(
-        each.with_fields(kept=fields, left_out=left_out)
-        if each.helm_release == helm_release and (each.kept, each.left_out) != (fields, left_out)
-        else each
-        for each in run.status.components
-    )
-    if components != run.status.components:
-        await run.save(run.status.with_fields(components=components))
+    if (status := run.status_with(helm_release, kept=fields, left_out=left_out)) is not run.status:
+        await run.save(status)
     # Generated values, such as passwords, are kept too. They are secret, so the status does not list them.
     renewed = await renewed_values(run, objects) if isinstance(run, PlannedRun) and isinstance(action, HelmJob) else ()
     return replace(action, options=replace(action.options, kept=(*kept, *renewed)))

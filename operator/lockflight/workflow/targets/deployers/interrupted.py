@@ -99,10 +99,7 @@ async def record_repeated_hooks(run: Run, helm_release: str, hooks: Sequence[str
     new = [name for name in dict.fromkeys(hooks) if name not in known]
     if not new:
         return
-    components = tuple(
-        each.with_fields(repeated_hooks=(*known, *new)) if each is component else each for each in run.status.components
-    )
-    await run.save(run.status.with_fields(components=components))
+    await run.save(run.status_with(helm_release, repeated_hooks=(*known, *new)))
     message = f"{helm_release}: {', '.join(new)} may have run twice, because an interruption lost its result"
     run.deps.events.emit(run.promotion, Severity.WARNING, reasons.HOOK_REPEATED, message)
 

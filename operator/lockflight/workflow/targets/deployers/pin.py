@@ -117,6 +117,11 @@ class ActionError(Exception):
         super().__init__(message)
         self.outcome = outcome
 
+    @staticmethod
+    def of(error: ActionError | RefusedError | ConflictError) -> ActionError:
+        """The error itself, or the one for a request that the API server has refused."""
+        return error if isinstance(error, ActionError) else ActionError(f"the API server refused a request: {error}")
+
     def result(self, revision: int = 0) -> HelmResult:
         """The result of the action. An artifact has no values from Secrets, so the message can be shown."""
         return HelmResult(self.outcome, str(self), revision, summary=str(self))

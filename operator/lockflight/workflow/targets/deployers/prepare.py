@@ -18,7 +18,6 @@ from lockflight.api.release import ChartComponent
 from lockflight.policy.history.running_revisions import running_revision
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.chance import fixed_fields
-from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.model import Footprint, PlannedComponent, PlanProblem, Revision
@@ -30,7 +29,7 @@ from lockflight.policy.targets.drift.field_managers import assign_to_helm
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans.planning import render_job
-from lockflight.workflow.plans.rendering import Objects, footprint_of, render, render_twice
+from lockflight.workflow.plans.rendering import Objects, apis_before, footprint_of, render, render_twice
 from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.rules.lookup import find_standard_change
 from lockflight.workflow.runtime.deps import Deps
@@ -116,9 +115,7 @@ async def limit_secrets(run: PlannedRun, component: PlannedComponent, approved: 
 
 def _job(run: PlannedRun, component: PlannedComponent, revision: int, *, real: bool) -> HelmJob:
     values = run.planned.values if real else run.planned.rendered_with
-    name, components = component.name, run.planned.plan.components
-    earlier = (run.planned.approved[each.name].of(revision) for each in components[: components.index(component)])
-    apis = defined_apis(obj for approved in earlier for obj in approved.planned)
+    name, apis = component.name, apis_before(run.planned, component, revision)
     job = render_job(run.release, _part(run, component), run.planned.charts[name], values[name], run.namespace, apis)
     by_tool = tool_in(run.effective.spec.deployer, cluster_of(run.namespace)) is not None
     return replace(job, images=run.planned.images.references, revision=revision, by_tool=by_tool)

@@ -60,6 +60,7 @@ from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.plans.generated import read_generated
+from lockflight.workflow.plans.recorded import objects_of
 from lockflight.workflow.plans.removals import read_claims
 from lockflight.workflow.plans.taking_over import find_claims
 from lockflight.workflow.targets.deployers.deployers import stop_tools, uninstall
@@ -119,7 +120,9 @@ async def _find_taken(
     deployer = run.effective.spec.deployer if run.effective is not None else None
     helm_checks_owners = isinstance(action, HelmJob) and tool_in(deployer, cluster_of(run.namespace)) is None
     # A rollback also gets back what was taken from the revision that still counts as deployed.
-    new = await _new_objects(run, component, objects, also_running=isinstance(action, Rollback) and len(own) > 1)
+    also_running = isinstance(action, Rollback) and len(own) > 1
+    running = await _versions(run, filter(None, [component.running]))
+    new = [obj for key, obj in objects.items() if also_running or key not in running]
     if helm_checks_owners and not run.revisions:
         new = list(filter(_may_be_left_behind, new))
     found = await _readable(run, [ref_of(obj, run.namespace) for obj in new], run.deps.target.metadata)
@@ -158,13 +161,6 @@ async def _former_hooks(run: Run, unowned: Mapping[Ref, Manifest]) -> list[Ref]:
     recorded = [await _recorded(run, each) for each in run.revisions if each.helm_release in own]
     known = {identity(obj, run.namespace) for objects in recorded for obj in objects if is_hook(obj)}
     return sorted((ref for ref, live in hooks.items() if identity(live, run.namespace) in known), key=str)
-
-
-async def _new_objects(
-    run: Run, component: Component, objects: Mapping[Identity, Manifest], *, also_running: bool
-) -> list[Manifest]:
-    running = await _versions(run, filter(None, [component.running]))
-    return [obj for key, obj in objects.items() if also_running or key not in running]
 
 
 async def _installed_and_former(run: Run) -> tuple[Collection[str], Collection[str]]:
@@ -306,7 +302,7 @@ async def uninstall_component(
         newest = newest_revision(run.revisions, name)
         hooks = await _with_data(run, name, filter(runs_in_removal, await _recorded(run, newest) if newest else ()))
     except RefusedError as error:
-        return ActionError(run.shown(f"the API server refused a request: {error}")).result()
+        return ActionError(run.shown(str(ActionError.of(error)))).result()
     if run.running.helm_release is not None and run.running.aborted.is_set():
         return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
     options = ApplyOptions(may_delete=tuple(sorted(may_delete)), hooks_with_data=hooks)
@@ -485,8 +481,7 @@ async def _holds_data(run: Run, versions: Sequence[Manifest], live: Manifest, ge
 
 
 async def _recorded(run: Run, revision: Revision) -> Sequence[Manifest]:
-    recorded = await run.deps.revision_cache.recorded(run.deps.helm, run.namespace, revision)
-    return recorded.objects if recorded is not None else ()
+    return await objects_of(run.deps, run.namespace, revision)
 
 
 async def _objects(run: Run, revision: Revision) -> dict[Identity, Manifest]:

@@ -206,13 +206,7 @@ async def _delete_pods_in_the_way(run: Run, stateful_set: Manifest, deadline: da
 
 async def _record(run: Run, helm_release: str, replaced: Sequence[str]) -> None:
     """Write what is about to be deleted, so that a failure is backed out even if Helm never starts."""
-    components = tuple(
-        component.with_fields(replaced=tuple(replaced[-MAX_REPLACED:]))
-        if component.helm_release == helm_release
-        else component
-        for component in run.status.components
-    )
-    await run.save(run.status.with_fields(components=components))
+    await run.save(run.status_with(helm_release, replaced=tuple(replaced[-MAX_REPLACED:])))
 
 
 async def _delete(run: Run, live: Manifest, deadline: datetime, *, orphan: bool) -> None:

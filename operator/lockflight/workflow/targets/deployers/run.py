@@ -192,17 +192,22 @@ class Run:
         contents = self.contents_of(revision.helm_release, revision.revision)
         return Rollback(revision, self.timeout, contents, options=apply_options(self.effective))
 
+    def status_with(self, helm_release: str, **fields: Any) -> PromotionStatus:
+        """The status with these fields of one component; the very same status if it has them already."""
+        rows = tuple(
+            row.with_fields(**fields)
+            if row.helm_release == helm_release and any(getattr(row, name) != new for name, new in fields.items())
+            else row
+            for row in self.status.components
+        )
+        return self.status if rows == self.status.components else self.status.with_fields(components=rows)
+
     async def record_tool(self, helm_release: str, tool: ToolStatus | None) -> None:
         """Write what is about to be pinned for a component, unless the status has that already."""
-        components = tuple(
-            each.with_fields(tool=tool) if each.helm_release == helm_release and each.tool != tool else each
-            for each in self.status.components
-        )
-        if components == self.status.components:
+        if (status := self.status_with(helm_release, tool=tool)) is self.status:
             return
-        status = self.status.with_fields(components=components)
         if status.waits_for == self.deployer:
-            status = status.with_fields(waits_for=waits_for_deployer(self.effective, self.namespace, components))
+            status = status.with_fields(waits_for=waits_for_deployer(self.effective, self.namespace, status.components))
         await self.save(status)
 
     async def seal_tool(self, helm_release: str, tool: ToolStatus | None) -> None:
@@ -219,14 +224,9 @@ class Run:
 
     async def expect(self, helm_release: str, revision: int) -> None:
         """Write which revision Helm is about to create, to tell it from those that others create meanwhile."""
-        rows = tuple(
-            row.with_fields(made=(*row.numbers, revision)[-_MAX_REVISIONS:])
-            if row.helm_release == helm_release and revision not in row.numbers
-            else row
-            for row in self.status.components
-        )
-        if rows != self.status.components:
-            await self.save(self.status.with_fields(components=rows))
+        for row in self.status.components:
+            if row.helm_release == helm_release and revision not in row.numbers:
+                await self.save(self.status_with(helm_release, made=(*row.numbers, revision)[-_MAX_REVISIONS:]))
 
     async def clear_lock(self, revision: Revision) -> None:
         """Mark a revision as failed that an interrupted action of Lockflight left pending."""

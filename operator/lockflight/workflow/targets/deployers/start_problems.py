@@ -19,7 +19,7 @@ from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.readiness import is_awaited
 from lockflight.policy.targets.health.start_problems import Sighting, describe_causes, start_problems, suspects
 from lockflight.ports.errors import PortError, RefusedError
-from lockflight.ports.helm import HelmResult
+from lockflight.ports.helm import HelmResult, Recorded
 from lockflight.workflow.runtime.deps import Deps
 
 Objects = Sequence[Mapping[str, Any]]
@@ -66,12 +66,13 @@ async def read_start_problems(deps: Deps, awaited: Awaited) -> tuple[PodProblem,
     """Return the problems of the awaited objects, read with the deployer's rights. Raises PortError."""
     namespace = awaited.namespace
     if awaited.refs is None:
-        awaited.refs = await _recorded_refs(deps, awaited)
+        recorded = await newest_recorded(deps, awaited)
+        awaited.refs = awaited_refs(recorded.objects, awaited.action, namespace) if recorded else ()
     refs = [ref for ref in awaited.refs if is_awaited(ref, awaited.no_wait_for)]
     if not refs:
         return ()
     pods = (await deps.target.live(namespace, (), pods=True)).pods
-    seen = Sighting(pods, await _events(deps, namespace))
+    seen = Sighting(pods, await read_warnings(deps, namespace))
     found = suspects(refs, seen)
     live = (await deps.target.live(namespace, found, pods=False)).objects
     began_at = None
@@ -81,13 +82,14 @@ async def read_start_problems(deps: Deps, awaited: Awaited) -> tuple[PodProblem,
     return start_problems(found, live, seen, began_at)
 
 
-async def _recorded_refs(deps: Deps, awaited: Awaited) -> tuple[Ref, ...]:
+async def newest_recorded(deps: Deps, awaited: Awaited) -> Recorded | None:
+    """The revision that the action has written, or has found. Raises PortError."""
     revision = newest_revision(await deps.helm.revisions(awaited.namespace, None), awaited.helm_release)
-    recorded = revision and await deps.helm.recorded(awaited.namespace, awaited.helm_release, revision.revision)
-    return awaited_refs(recorded.objects, awaited.action, awaited.namespace) if recorded else ()
+    return await deps.helm.recorded(awaited.namespace, awaited.helm_release, revision.revision) if revision else None
 
 
-async def _events(deps: Deps, namespace: str) -> Objects:
+async def read_warnings(deps: Deps, namespace: str) -> Objects:
+    """Return the Warning events of the namespace; none if the deployer may not list them. Raises PortError."""
     try:
         return await deps.target.warnings(namespace)
     except RefusedError:
@@ -127,9 +129,8 @@ async def message_with_causes(
 
 
 async def _written_secrets(deps: Deps, awaited: Awaited) -> frozenset[str]:
-    """What looks secret among the values of the revision that the action has written, or has found."""
+    """What looks secret among the values of the newest revision."""
     with suppress(PortError):
-        revision = newest_revision(await deps.helm.revisions(awaited.namespace, None), awaited.helm_release)
-        recorded = revision and await deps.helm.recorded(awaited.namespace, awaited.helm_release, revision.revision)
+        recorded = await newest_recorded(deps, awaited)
         return secrets_among([recorded.values] if recorded else ())
     return frozenset()

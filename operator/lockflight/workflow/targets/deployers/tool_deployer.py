@@ -118,10 +118,8 @@ class ToolDeployer:
             try:
                 await self._deploy(steps, outside, action, prepared, before)
                 result = HelmResult(HelmOutcome.SUCCEEDED, revision=number)
-            except ActionError as error:
-                result = self._failure(error, number)
-            except RefusedError as error:
-                result = self._failure(ActionError(f"the API server refused a request: {error}"), number)
+            except (ActionError, RefusedError) as error:
+                result = self._failure(ActionError.of(error), number)
             await tools.end_revision(namespace, name, number, deployed=result.outcome is HelmOutcome.SUCCEEDED)
             return replace(result, repeated_hooks=outside.repeated_hooks)
 
@@ -400,5 +398,4 @@ def _ending_if_refused() -> Iterator[None]:
     except ChartError as error:
         raise ActionError(str(error)) from error
     except (RefusedError, ConflictError) as error:
-        msg = f"the API server refused a request: {error}"
-        raise ActionError(msg) from error
+        raise ActionError.of(error) from error

@@ -13,7 +13,7 @@ from typing import Any, Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, condition, merge
+from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, condition, find, merge
 from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
@@ -418,7 +418,7 @@ async def _write_condition(
         generation=generation,
         now=now,
     )
-    before = next((c for c in environment.status.conditions if c.type == matches.type), None)
+    before = find(environment.status.conditions, matches.type)
     if before is not None and (before.status, before.message) == (matches.status, matches.message):
         return environment
     conditions = merge(environment.status.conditions, [matches])

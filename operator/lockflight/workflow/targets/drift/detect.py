@@ -7,7 +7,6 @@ Each difference is also recorded as a "finding" in the target's ChangeRequest fo
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
-from itertools import count
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -28,7 +27,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import DriftCheck
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.access.openings import without_work_of_activities
-from lockflight.workflow.targets.access.unauthorized import record_findings, stored_record_name
+from lockflight.workflow.targets.access.unauthorized import record_findings, records_of
 from lockflight.workflow.targets.drift import live_objects
 from lockflight.workflow.targets.drift.own_work import work_stamp
 from lockflight.workflow.targets.drift.revert import open_record, revert_drift
@@ -265,18 +264,12 @@ async def record_differences(
 
 def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[UnauthorizedWrite, str]:
     """Return the open findings that comparisons have put into the target's records, each with its ``revision``."""
-    recorded: dict[UnauthorizedWrite, str] = {}
-    for number in count(1):
-        called = stored_record_name(deps, environment, application, number)
-        change = deps.store.get(ChangeRequest, environment.metadata.namespace, called)
-        if change is None:
-            return recorded
-        compared = (row for row in change.status.findings if not row.revision.startswith(WRITTEN_UNTIL))
-        open_findings = (row for row in compared if row.settled is None)
-        recorded |= {
-            UnauthorizedWrite(row.object, row.what, row.changed_by or ""): row.revision for row in open_findings
-        }
-    raise AssertionError
+    return {
+        UnauthorizedWrite(row.object, row.what, row.changed_by or ""): row.revision
+        for record in records_of(deps, environment, application)
+        for row in record.status.findings
+        if row.settled is None and not row.revision.startswith(WRITTEN_UNTIL)
+    }
 
 
 async def settle_findings(

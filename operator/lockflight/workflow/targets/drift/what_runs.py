@@ -12,6 +12,7 @@ from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.plans.versions import describe_versions, live_versions
 from lockflight.policy.targets.drift.facts import is_temporary, ref_of
 from lockflight.ports.errors import RefusedError
+from lockflight.workflow.plans.recorded import objects_of
 from lockflight.workflow.targets.deployers.run import Run
 
 
@@ -49,8 +50,7 @@ async def _read(
     """The version and the manifests of each revision, and the live objects."""
     deps, namespace = run.deps, run.namespace
     try:
-        records = [(each, await deps.revision_cache.recorded(deps.helm, namespace, each)) for each in revisions]
-        versions = [(_version(each), recorded.objects if recorded else ()) for each, recorded in records]
+        versions = [(_version(each), await objects_of(deps, namespace, each)) for each in revisions]
         refs = {ref_of(obj, namespace): None for _, objects in versions for obj in objects if not is_temporary(obj)}
         live = await deps.target.live(namespace, tuple(refs), pods=False)
     except RefusedError:
