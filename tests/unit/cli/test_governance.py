@@ -94,6 +94,15 @@ def test_a_freeze_begins_now_in_its_time_zone() -> None:
     }
 
 
+@pytest.mark.parametrize(("verb", "is_told"), [("create", True), ("lift", False), ("govern", False)])
+def test_whoever_may_not_lift_their_freeze_is_told_who_can(verb: str, *, is_told: bool) -> None:
+    api = FakeApi(PRODUCTION)
+    api.holds = {"alice": {(verb, "freezewindows", "*")}}
+    for result in (run(api, *NOW_), run(api, *NOW_)):
+        assert "freeze lift freeze-20261124-120000 --reason WHY" in result.output
+        assert ("you may not lift it: the CAB (people.approvers)" in result.stderr) is is_told
+
+
 @pytest.mark.parametrize(
     ("end", "wall"),
     [

@@ -35,6 +35,7 @@ from lockflight.operations.calendar.stop_names import check_freeze, check_held_a
 from lockflight.operations.calendar.under_way import note_not_aborted, note_too_late
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, edit, first_problem
+from lockflight.operations.common.permissions import may
 from lockflight.operations.releases.successors import successors_that_go_on
 from lockflight.policy.calendar.on_train import describe_stop, lift_command
 from lockflight.policy.common.kubectl import approve_arguments, approve_edit_arguments
@@ -138,6 +139,7 @@ def now(
         output.show_object(app, existing, FREEZE_WINDOW.plural, "unchanged")
         lift_it = app.command(f"freeze lift {twin.metadata.name} --reason WHY")
         note(f"this freeze exists already: to end it, run {lift_it}")
+        _note_who_can_lift(app, twin.metadata.name)
         return
     freeze_name = name or f"freeze-{app.now():%Y%m%d-%H%M%S}"
     created = create(app, FreezeWindow, freeze_name, spec.dump())
@@ -147,11 +149,19 @@ def now(
         else f"until lifted: {app.command(f'freeze lift {freeze_name} --reason WHY')}"
     )
     output.show_object(app, created, FREEZE_WINDOW.plural, f"created, in force {until}")
+    if not (spec.end or app.as_data):
+        _note_who_can_lift(app, freeze_name)
     if abort:
         note_not_aborted(app, parse(FreezeWindow, created))
     if not app.as_data:
         for warning in trains_frozen_by(app, parse(FreezeWindow, created)):
             note(f"! {warning}")
+
+
+def _note_who_can_lift(app: App, name: str) -> None:
+    """Most of those who may declare a freeze, such as people on call, may not end it."""
+    if all(may(app, verb, FREEZE_WINDOW.plural, name) is False for verb in ("lift", "govern")):
+        note("you may not lift it: the CAB (people.approvers) or the platform team (people.governors) can run that")
 
 
 @freeze.command()
