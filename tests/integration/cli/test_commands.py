@@ -170,7 +170,7 @@ def test_a_release_on_hold_continues_after_the_hold(world: World) -> None:
 def test_a_missing_object_ends_with_exit_code_3(world: World) -> None:
     done = world.lockflight("jo", "why", "nothing")
     assert (done.returncode, len(done.stderr.splitlines())) == (3, 1)
-    assert 'promotions.lockflight.dev "nothing" not found; check the name and --namespace' in done.stderr
+    assert "has no promotion, release, change, or application nothing: check the name and --namespace" in done.stderr
 
 
 def test_kubectl_finds_lockflight_as_a_plugin(world: World) -> None:

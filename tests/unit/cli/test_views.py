@@ -499,10 +499,26 @@ def test_why_prints_the_long_message_of_a_gate_once() -> None:
 def test_an_unknown_name_lists_open_promotions_first_and_counts_the_rest() -> None:
     ended = [promotion(f"1.{minor}.0", "uat", "Succeeded") for minor in range(7)]
     api = FakeApi(*ended, promotion("2.4.0", "production", "Waiting"))
-    message = run(api, "why", "payments").stderr
+    message = run(api, "abort", "payments").stderr
     assert "payments has payments-2.4.0-production, " in message
     assert ", and 3 more" in message
-    assert "payments has payments-1.3.0-uat, payments-2.4.0-production" in run(api, "why", "payments-1.3-uat").stderr
+    assert "payments has payments-1.3.0-uat, payments-2.4.0-production" in run(api, "abort", "payments-1.3-uat").stderr
+
+
+@pytest.mark.parametrize(
+    ("name", "advice"),
+    [
+        ("pamynet", "if you mean application payments, run lockflight -n payments why payments"),
+        ("payments-2.4", "if you mean release payments-2.4.0, run lockflight -n payments why payments-2.4.0"),
+        ("payments-2.4-uat", "if you mean promotion payments-2.4.0-uat, run"),
+        ("chg-1024", "if you mean change chg-1042, run"),
+        ("ledger", "check the name and --namespace; its applications are payments"),
+    ],
+)
+def test_why_says_that_nothing_has_a_misspelled_name_and_suggests_the_closest(name: str, advice: str) -> None:
+    result = run(FakeApi(release("2.4.0"), promotion("2.4.0", "uat"), change()), "why", name)
+    assert result.exit_code == 3
+    assert f"payments has no promotion, release, change, or application {name}: {advice}" in result.stderr
 
 
 @pytest.mark.parametrize(("phase", "is_advised"), [("Waiting", True), ("Rejected", False), ("Aborted", False)])

@@ -2,12 +2,11 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from difflib import get_close_matches
 
 import click
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import abridged, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import RELEASE
 from lockflight.api.migrations import FailedMigration
@@ -55,10 +54,12 @@ from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.history.migration_text import describe_failure, way_on
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.releases.routes.status import route_lines, route_warnings
+from lockflight.policy.rules.unknown_names import nearest_name
 from lockflight.policy.steps.order import in_order
 from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
 
+_MAX_NAMED = 8
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 
 
@@ -80,11 +81,10 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         if (current_release := release_meant(app, name)) != name:
             _explain_release(app, current_release, root, everything=everything)
             return
-        if advice := _if_misspelled(app, name, changes):
-            msg = f"{app.namespace} has no promotion, release, change, or application {name}"
-            # An archived release is usually named like the one after it.
-            raise NotFoundError(msg, advice="; ".join(filter(None, (if_archived(app, name), advice)))) from error
-        raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
+        msg = f"{app.namespace} has no promotion, release, change, or application {name}"
+        # An archived release is usually named like the one after it.
+        advice = "; ".join(filter(None, (if_archived(app, name), _if_misspelled(app, name, changes))))
+        raise NotFoundError(msg, advice=advice) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     failed = _failed_migrations(app, current.spec.release_ref.name) if current.status.has_ended else {}
     if app.as_data:
@@ -131,12 +131,17 @@ def _steps_after_denial(app: App, promotion: Promotion, release: Release | None)
 
 
 def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str:
-    """The advice for a name that is nearly that of a change, a release, or an application."""
-    releases = list_present(app, Release, app.namespace)
-    kinds = {each.metadata.name: "change" for each in changes} | {each.metadata.name: "release" for each in releases}
-    kinds |= {each.spec.application: "application" for each in releases}
-    similar = get_close_matches(name, kinds, n=1, cutoff=0.8)
-    return f"if you mean {kinds[similar[0]]} {similar[0]}, run {app.command(f'why {similar[0]}')}" if similar else ""
+    """The advice for a name that nothing has: the closest one, or else the applications."""
+    releases, kinds = list_present(app, Release, app.namespace), dict[str, str]()
+    with suppress(ForbiddenError):
+        kinds |= {each.metadata.name: "promotion" for each in list_present(app, Promotion, app.namespace)}
+    kinds |= {each.metadata.name: "change" for each in changes} | {each.metadata.name: "release" for each in releases}
+    applications = sorted({each.spec.application for each in releases})
+    kinds |= dict.fromkeys(applications, "application")
+    if meant := nearest_name(name, kinds):
+        return f"if you mean {kinds[meant]} {meant}, run {app.command(f'why {meant}')}"
+    choices = f"; its applications are {abridged(applications, _MAX_NAMED)}" if applications else ""
+    return f"check the name and --namespace{choices}"
 
 
 def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> str:
