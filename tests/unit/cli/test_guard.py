@@ -114,7 +114,8 @@ def test_without_an_audit_log_the_metrics_are_shown() -> None:
     api = FakeApi(PRODUCTION)
     name = "apiserver_validating_admission_policy_check_total"
     api.exposition = (
-        f'{name}{{enforcement_action="audit",error_type="no_error",policy="lockflight-guard",policy_binding="x"}} 3\n'
+        f'{name}{{enforcement_action="audit",error_type="no_error",policy="lockflight-guard",policy_binding="x"}} 2\n'
+        f'{name}{{enforcement_action="audit",error_type="no_error",policy="lockflight-guard",policy_binding="y"}} 1\n'
         f'{name}{{enforcement_action="deny",error_type="no_error",policy="other",policy_binding="x"}} 7\n'
     )
     result = run(api, "guard", "try", "prod")

@@ -336,7 +336,10 @@ def _state(namespace: Manifest) -> str:
 
 
 def _counts(app: App) -> None:
-    counted = {action: int(float(number)) for action, number in _COUNTED.findall(app.api.metrics())}
+    counted: dict[str, int] = {}
+    # Each binding of the policy has a series of its own.
+    for action, number in _COUNTED.findall(app.api.metrics()):
+        counted[action] = counted.get(action, 0) + int(float(number))
     if app.as_data:
         output.show_data(app, counted)
         return
