@@ -123,11 +123,11 @@ def up(
     without_operator: bool,  # noqa: FBT001
     real_node: bool,  # noqa: FBT001
     clusters: str | None,
-    kubernetes: str | None = None,
-    deployer: str | None = None,
-    metrics: bool = False,  # noqa: FBT001, FBT002
-    tickets: str | None = None,
-    argocd_server: bool = False,  # noqa: FBT001, FBT002
+    kubernetes: str | None,
+    deployer: str | None,
+    metrics: bool,  # noqa: FBT001
+    tickets: str | None,
+    argocd_server: bool,  # noqa: FBT001
 ) -> None:
     """Start the cluster and the operator, or whatever is not running, and print how to use them.
 
@@ -348,7 +348,7 @@ def chart(name: str) -> None:
 @click.option("--bank", is_flag=True, help="Open a sample bank in the browser, on an embedded cluster named bank.")
 @click.option("--no-browser", is_flag=True, help="With --bank: only print the address.")
 @_plain_errors
-def demo(*, keep: bool, name: str, tour: bool = False, bank: bool = False, no_browser: bool = False) -> None:
+def demo(*, keep: bool, name: str, tour: bool, bank: bool, no_browser: bool) -> None:
     """Watch a release on its way to production in a demo, on a real API server.
 
     With --bank, you act yourself: choose one of a bank's sample people, and take its release train to production.

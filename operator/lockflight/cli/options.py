@@ -3,7 +3,8 @@
 import sys
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
-from functools import partial
+from functools import partial, reduce
+from typing import Any
 
 import click
 from click.shell_completion import CompletionItem
@@ -17,6 +18,11 @@ from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.releases.versions import is_version
 
 Complete = Callable[[click.Context, click.Parameter, str], list[CompletionItem]]
+
+
+def combined(*decorators: Callable[[Any], Any]) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """One decorator for several, in the order in which they would stand above a command."""
+    return lambda command: reduce(lambda inner, decorator: decorator(inner), reversed(decorators), command)
 
 
 def _names(kind: Kind) -> Complete:
@@ -148,6 +154,9 @@ behalf_option = click.option(
     "--on-behalf-of", metavar="USER", help="Person for whom you decide as a deputy (see lockflight delegate)."
 )
 yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+helm_option = click.option(
+    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
+)
 selector_option = click.option(
     "-l", "--selector", metavar="SELECTOR", help="Label selector, as in kubectl: team=refunds,!old."
 )

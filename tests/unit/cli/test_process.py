@@ -345,6 +345,7 @@ def written(folder: Path) -> Path:
     given = {
         "teams": ["payments"], "time_zone": "Europe/Berlin", "country": None, "first_release": "2027-01-12",
         "freeze": "12-20..01-03", "groups": (), "users": (), "approvals": 2, "group_prefix": None,
+        "reviews": (), "starting_commits": (), "bought": (),
     }  # fmt: skip
     (folder / "teams").mkdir(parents=True)
     for name, text in write_setup(company_from(Clock().now(), ROOT, given), Clock().now()).files.items():

@@ -36,6 +36,7 @@ from lockflight.cli.options import (
     behalf_option,
     change_argument,
     changes_argument,
+    combined,
     comment_option,
     confirm,
     parse_moment,
@@ -144,15 +145,15 @@ _take_back_option = click.option(
 )
 
 
-def _version_options[F: Callable[..., Any]](command: F) -> F:
-    plan = click.option("--plan", metavar="DIGEST", help="The status.planDigest that was read. No other is approved.")
-    generation = click.option(
+_version_options = combined(
+    click.option(
         "--generation",
         type=click.IntRange(min=1),
         metavar="NUMBER",
         help="The metadata.generation that was read. No other is approved.",
-    )
-    return generation(plan(command))
+    ),
+    click.option("--plan", metavar="DIGEST", help="The status.planDigest that was read. No other is approved."),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -371,18 +372,11 @@ def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Cal
     return _subject(decider, to_decide, show)
 
 
-def _unchanged[F: Callable[..., Any]](command: F) -> F:
-    return command
-
-
-def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
+def _on_changes(name: str, decision: Decision, text: str, *own_options: Callable[[Any], Any]) -> click.Command:
     @click.command(name, cls=Command, help=text)
     @changes_argument
     @own_role_option
-    @(_reason_option if decision == REJECTED else comment_option)
-    @(condition_option if decision == "Approved" else _unchanged)
-    @(_accept_loss_option if decision == "Approved" else _unchanged)
-    @(_unchanged if decision == REJECTED else _take_back_option)
+    @combined(*own_options)
     @behalf_option
     @_version_options
     @yes_option
@@ -402,12 +396,18 @@ approve = _on_changes(
     "Approved",
     "Approve changes, or ratify emergencies.\n\nShows exactly what would be applied, and asks. The approval binds to "
     "the generation and the plan shown: if either changed meanwhile, the API server refuses it.",
+    comment_option,
+    condition_option,
+    _accept_loss_option,
+    _take_back_option,
 )
-reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.")
+reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.", _reason_option)
 withdraw = _on_changes(
     "withdraw",
     "Withdrawn",
     "Withdraw your approval or your deferral of changes.\n\nYour conditions stay, unless you name them.",
+    comment_option,
+    _take_back_option,
 )
 
 

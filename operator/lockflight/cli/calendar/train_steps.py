@@ -14,7 +14,7 @@ import click
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.options import confirm, root_option, yes_option
+from lockflight.cli.options import combined, confirm, root_option, yes_option
 from lockflight.insight.common.wording import at
 from lockflight.operations.calendar.train.listing import (
     Item,
@@ -77,6 +77,22 @@ def _option(question: Question) -> Callable[[Any], Any]:
 
 
 def _command(step: Step) -> click.Command:
+    text = _HELP.format(purpose=step.purpose, default="all that need no discussion" if step.preselects else "none")
+
+    @click.command(step.name, cls=Command, help=text)
+    @click.argument(
+        "names", nargs=-1, required=not step.preselects, metavar="[NAME]..." if step.preselects else "NAME..."
+    )
+    @combined(*map(_option, step.questions))
+    @click.option(
+        "--train", "day", metavar="DAY|TRAIN", help="The train. [default: the one in production, or the next one]"
+    )
+    @click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see.")
+    @click.option("--except", "left_out", multiple=True, metavar="NAME", help="Leave this one out; repeat.")
+    @yes_option
+    @root_option
+    @command_options
+    @pass_app
     def run(app: App, /, **given: Any) -> None:
         answers = {each.name: (given.pop(each.name.replace("-", "_")) or "").strip() for each in step.questions}
         if empty := next((each for each in step.questions if each.required and not answers[each.name]), None):
@@ -84,26 +100,7 @@ def _command(step: Step) -> click.Command:
             raise click.UsageError(msg)
         _take(app, step, answers, **given)
 
-    decorators: Sequence[Callable[[Any], Any]] = (
-        pass_app,
-        command_options,
-        root_option,
-        yes_option,
-        click.option("--except", "left_out", multiple=True, metavar="NAME", help="Leave this one out; repeat."),
-        click.option("-A", "--all-namespaces", is_flag=True, help="All stacks that you may see."),
-        click.option(
-            "--train", "day", metavar="DAY|TRAIN", help="The train. [default: the one in production, or the next one]"
-        ),
-        *map(_option, reversed(step.questions)),
-        click.argument(
-            "names", nargs=-1, required=not step.preselects, metavar="[NAME]..." if step.preselects else "NAME..."
-        ),
-    )
-    command: Any = run
-    for decorator in decorators:
-        command = decorator(command)
-    text = _HELP.format(purpose=step.purpose, default="all that need no discussion" if step.preselects else "none")
-    return click.command(step.name, cls=Command, help=text)(command)
+    return run
 
 
 def _take(

@@ -1,6 +1,6 @@
 """``change new`` and ``edit``: raise a change, and correct it."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
@@ -20,7 +20,7 @@ from lockflight.cli.changes.diff import read_change_diff, show_summary
 from lockflight.cli.changes.reopen import reopen, schedule_of, schedule_options, stated_schedule
 from lockflight.cli.commands import Group
 from lockflight.cli.objects import parse
-from lockflight.cli.options import DURATION, change_argument, confirm, environments_option, yes_option
+from lockflight.cli.options import DURATION, change_argument, combined, confirm, environments_option, yes_option
 from lockflight.operations.changes import raising as changes
 from lockflight.operations.changes.raising import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.operations.changes.states import why_not_editable
@@ -64,47 +64,39 @@ class ActivityOptions:
         return any((self.kind, self.description, self.duration, self.applications, self.strategy, self.steps))
 
 
-def activity_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for an activity."""
-    for option in (
-        click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order."),
-        click.option(
-            "--strategy",
-            type=click.Choice([s.value for s in Strategy]),
-            help="Rollback strategy. [default: that of the release, or with Helm; for an activity, Manual]",
-        ),
-        click.option(
-            "--application",
-            "applications",
-            multiple=True,
-            help="Activity: an application that it affects; repeat. [default: all]",
-        ),
-        click.option("--duration", metavar="DURATION", help="Activity: how long it takes, such as 2h."),
-        click.option("--description", help="Activity: exactly what will be done; the CAB approves this text."),
-        click.option(
-            "--activity",
-            type=click.Choice([k.value for k in ActivityKind]),
-            help="Kind of work, if the change does not deploy a release.",
-        ),
-    ):
-        function = option(function)
-    return function
+activity_options = combined(
+    click.option(
+        "--activity",
+        type=click.Choice([k.value for k in ActivityKind]),
+        help="Kind of work, if the change does not deploy a release.",
+    ),
+    click.option("--description", help="Activity: exactly what will be done; the CAB approves this text."),
+    click.option("--duration", metavar="DURATION", help="Activity: how long it takes, such as 2h."),
+    click.option(
+        "--application",
+        "applications",
+        multiple=True,
+        help="Activity: an application that it affects; repeat. [default: all]",
+    ),
+    click.option(
+        "--strategy",
+        type=click.Choice([s.value for s in Strategy]),
+        help="Rollback strategy. [default: that of the release, or with Helm; for an activity, Manual]",
+    ),
+    click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order."),
+)
 
 
-def impact_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for the impact of the change."""
-    for option in (
-        click.option("--downtime", metavar="DURATION", help="Expected downtime, such as 15m."),
-        click.option("--customer-impact", "customers", metavar="TEXT", help="Which customers are affected, and how."),
-        click.option(
-            "--security-impact",
-            "security",
-            metavar="TEXT",
-            help="Impact on security, or none. Required in production, except for standard changes.",
-        ),
-    ):
-        function = option(function)
-    return function
+impact_options = combined(
+    click.option(
+        "--security-impact",
+        "security",
+        metavar="TEXT",
+        help="Impact on security, or none. Required in production, except for standard changes.",
+    ),
+    click.option("--customer-impact", "customers", metavar="TEXT", help="Which customers are affected, and how."),
+    click.option("--downtime", metavar="DURATION", help="Expected downtime, such as 15m."),
+)
 
 
 def _impact(security: str | None, customers: str | None, downtime: str | None) -> dict[str, str] | None:
@@ -134,18 +126,15 @@ _bulk_option = click.option(
 )
 
 
-def _risk_options(function: Callable[..., None]) -> Callable[..., None]:
-    levels = click.Choice([r.value for r in RiskLevel])
-    for option in (
-        click.option("--likelihood", type=levels, help="Likelihood of failure."),
-        click.option("--impact", type=levels, help="Impact if it fails."),
-        click.option(
-            "--assessment",
-            help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change.",
-        ),
-    ):
-        function = option(function)
-    return function
+_LEVELS = click.Choice([r.value for r in RiskLevel])
+_risk_options = combined(
+    click.option(
+        "--assessment",
+        help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change.",
+    ),
+    click.option("--impact", type=_LEVELS, help="Impact if it fails."),
+    click.option("--likelihood", type=_LEVELS, help="Likelihood of failure."),
+)
 
 
 def _risk(assessment: str | None, impact: str | None, likelihood: str | None) -> dict[str, str] | None:
@@ -156,22 +145,19 @@ def _risk(assessment: str | None, impact: str | None, likelihood: str | None) ->
     return {key: value for key, value in fields.items() if value} or None
 
 
-def _origin_options(function: Callable[..., None]) -> Callable[..., None]:
-    for option in (
-        click.option("--external", multiple=True, metavar="SYSTEM=ID", help="Its ID in another system; repeat."),
-        click.option(
-            "--ticket",
-            metavar="NUMBER",
-            help="Existing ticket to take over. It has to be approved again for this plan.",
-        ),
-        click.option(
-            "--requested-by",
-            metavar="USER",
-            help="Person for whom you raise the change. That person cannot approve it.",
-        ),
-    ):
-        function = option(function)
-    return function
+_origin_options = combined(
+    click.option(
+        "--requested-by",
+        metavar="USER",
+        help="Person for whom you raise the change. That person cannot approve it.",
+    ),
+    click.option(
+        "--ticket",
+        metavar="NUMBER",
+        help="Existing ticket to take over. It has to be approved again for this plan.",
+    ),
+    click.option("--external", multiple=True, metavar="SYSTEM=ID", help="Its ID in another system; repeat."),
+)
 
 
 @click.group(cls=Group)
@@ -264,14 +250,14 @@ def new(
     applications: Sequence[str],
     strategy: str | None,
     steps: Sequence[str],
-    replaces: str | None = None,
-    together: Sequence[str] = (),
-    bulk: Sequence[str] = (),
-    impact: str | None = None,
-    likelihood: str | None = None,
-    requested_by: str | None = None,
-    ticket: str | None = None,
-    external: Sequence[str] = (),
+    replaces: str | None,
+    together: Sequence[str],
+    bulk: Sequence[str],
+    impact: str | None,
+    likelihood: str | None,
+    requested_by: str | None,
+    ticket: str | None,
+    external: Sequence[str],
 ) -> None:
     """Raise a change with everything that a CAB asks for, and show it.
 
@@ -425,7 +411,7 @@ def edit(app: App, /, *, change: str, yes: bool, **given: Any) -> None:
             return
     written, is_changed = changes.edit_change(app, shown, statements)
     output.show_object(app, written, CHANGE_REQUEST.plural, "edited" if is_changed else "unchanged")
-    if given.get("replaces") and not app.as_data:
+    if given["replaces"] and not app.as_data:
         _note_next_steps(app, parse(ChangeRequest, written))
     if is_changed and lacks_submission(parse(ChangeRequest, written)):
         note(f"a program created it, so a person has to submit this version: {app.command(f'change submit {change}')}")
@@ -440,7 +426,7 @@ def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str
         name: given[name] or None for name in ("security", "customers", "downtime") if given[name] is not None
     }:
         statements["impact"] = impact
-    if given.get("together"):
+    if given["together"]:
         statements["together"] = _existing_releases(app, given["together"])
     if given["strategy"] or given["steps"]:
         statements["rollbackPlan"] = _plan(shown.spec.dump(), given["strategy"], given["steps"])
@@ -450,5 +436,5 @@ def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str
     elif schedule := schedule_of(app, start, end):
         statements["schedule"] = schedule
     spec = shown.spec.with_fields(type=ChangeType.NORMAL) if given["normal"] else shown.spec
-    statements |= _replacement(app, spec, given.get("replaces"), shown.metadata.name)
+    statements |= _replacement(app, spec, given["replaces"], shown.metadata.name)
     return statements | (changes.as_normal(shown) if given["normal"] else {})

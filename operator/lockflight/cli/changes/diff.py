@@ -15,7 +15,7 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
-from lockflight.cli.options import optional_change_argument
+from lockflight.cli.options import helm_option, optional_change_argument
 from lockflight.cli.plans.preview import PreviewOptions, show_preview
 from lockflight.insight.changes import view as change_view
 from lockflight.insight.changes.view import ChangeDiff, EnvironmentDiff
@@ -47,9 +47,7 @@ _MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"
 @click.option("--show-values", is_flag=True, help="With --markdown: include the old and new values of the fields.")
 @click.option("--example-values", metavar="FILE", help="With -f: values that stand in for the Secrets of valuesFrom.")
 @click.option("--plain-http", is_flag=True, help="With -f: use HTTP instead of HTTPS for the registries of the charts.")
-@click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
+@helm_option
 @command_options
 @pass_app
 def diff(app: App, /, change: str | None, **options: Any) -> None:

@@ -1,7 +1,7 @@
 """``emergency rollback``, ``deploy``, and ``remove``: create all objects for an emergency with one command."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -23,6 +23,7 @@ from lockflight.cli.objects import parse
 from lockflight.cli.options import (
     DURATION,
     application_argument,
+    combined,
     environment_option,
     release_argument,
     release_version,
@@ -84,35 +85,32 @@ def emergency() -> None:
     """
 
 
-def _common(command: Callable[..., None]) -> Callable[..., None]:
-    for option in (
-        pass_app,
-        command_options,
-        yes_option,
-        click.option(
-            "--timeout",
-            type=DURATION,
-            default="30s",
-            show_default=True,
-            help="How long to wait for the operator's assessment.",
-        ),
-        click.option("--name", help="Name of the change object. [default: INCIDENT-RELEASE-ENVIRONMENT]"),
-        click.option("--past-freeze", "freezes", multiple=True, help="Freeze to override; repeat."),
-        click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order."),
-        click.option("--strategy", type=click.Choice([s.value for s in Strategy]), help="Rollback strategy."),
-        click.option(
-            "--security-impact",
-            "security",
-            metavar="TEXT",
-            default=NOT_ASSESSED,
-            help="Impact on security. [default: that the review has to assess it]",
-        ),
-        click.option("--reason", help="Reason. [default: the incident's number]"),
-        incident_options,
-        environment_option,
-    ):
-        command = option(command)
-    return command
+_common = combined(
+    environment_option,
+    incident_options,
+    click.option("--reason", help="Reason. [default: the incident's number]"),
+    click.option(
+        "--security-impact",
+        "security",
+        metavar="TEXT",
+        default=NOT_ASSESSED,
+        help="Impact on security. [default: that the review has to assess it]",
+    ),
+    click.option("--strategy", type=click.Choice([s.value for s in Strategy]), help="Rollback strategy."),
+    click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order."),
+    click.option("--past-freeze", "freezes", multiple=True, help="Freeze to override; repeat."),
+    click.option("--name", help="Name of the change object. [default: INCIDENT-RELEASE-ENVIRONMENT]"),
+    click.option(
+        "--timeout",
+        type=DURATION,
+        default="30s",
+        show_default=True,
+        help="How long to wait for the operator's assessment.",
+    ),
+    yes_option,
+    command_options,
+    pass_app,
+)
 
 
 @emergency.command()

@@ -1,6 +1,6 @@
 """``change submit``, ``review``, ``hold``, ``cancel``, ``regularize``, and ``wait``: commands for existing changes."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -24,6 +24,7 @@ from lockflight.cli.objects import show_unchanged
 from lockflight.cli.options import (
     RoleType,
     change_argument,
+    combined,
     comment_option,
     complete_changes,
     confirm,
@@ -123,8 +124,8 @@ def review(
     summary: str,
     accepts: Sequence[str],
     yes: bool,
-    revert_drift: bool = False,
-    security: str | None = None,
+    revert_drift: bool,
+    security: str | None,
 ) -> None:
     """Record the outcome of a change, and close it.
 
@@ -264,21 +265,17 @@ def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -
         raise click.UsageError(first_problem(error)) from error
 
 
-def incident_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for an incident."""
-    for option in (
-        click.option("--opened-at", metavar="TIME", help="When it was opened: RFC 3339 with offset. [default: now]"),
-        click.option("--incident", required=True, metavar="ID", help="The incident's number, such as INC-77."),
-        click.option(
-            "--severity",
-            type=click.Choice([s.value for s in IncidentSeverity]),
-            default=IncidentSeverity.SEV1.value,
-            show_default=True,
-            help="How bad the incident is.",
-        ),
-    ):
-        command = option(command)
-    return command
+incident_options = combined(
+    click.option(
+        "--severity",
+        type=click.Choice([s.value for s in IncidentSeverity]),
+        default=IncidentSeverity.SEV1.value,
+        show_default=True,
+        help="How bad the incident is.",
+    ),
+    click.option("--incident", required=True, metavar="ID", help="The incident's number, such as INC-77."),
+    click.option("--opened-at", metavar="TIME", help="When it was opened: RFC 3339 with offset. [default: now]"),
+)
 
 
 @click.command(cls=Command)

@@ -1,6 +1,5 @@
 """The command ``change reopen``, which asks again for a change that has ended, and the options for a schedule."""
 
-from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -13,7 +12,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.objects import show_unchanged
-from lockflight.cli.options import change_argument, parse_time
+from lockflight.cli.options import change_argument, combined, parse_time
 from lockflight.operations.changes.raising import check_fit, completed, is_usable, require_same
 from lockflight.operations.changes.states import why_not_editable
 from lockflight.operations.common.errors import CliError
@@ -29,21 +28,17 @@ _DECIDED: Final = {"hold", "cancel", "unauthorized", "ticket"}
 """Fields that belong to the ended change only."""
 
 
-def schedule_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for the schedule."""
-    for option in (
-        click.option(
-            "--schedule-end", metavar="TIME", help="Latest start, exclusive. [default: 7 days after the earliest]"
-        ),
-        click.option(
-            "--schedule-start",
-            metavar="TIME",
-            help="Earliest start, such as 2026-12-01T09:00 in the calendar's time zone, or with an offset. [default: "
-            "now, if there is an end]",
-        ),
-    ):
-        function = option(function)
-    return function
+schedule_options = combined(
+    click.option(
+        "--schedule-start",
+        metavar="TIME",
+        help="Earliest start, such as 2026-12-01T09:00 in the calendar's time zone, or with an offset. [default: "
+        "now, if there is an end]",
+    ),
+    click.option(
+        "--schedule-end", metavar="TIME", help="Latest start, exclusive. [default: 7 days after the earliest]"
+    ),
+)
 
 
 def schedule_of(app: App, start: str | None, end: str | None) -> dict[str, Any] | None:

@@ -113,9 +113,9 @@ def check(
     folder: Path | None,
     change_type: str,
     wait: timedelta,
-    risk: str = RiskLevel.MEDIUM.value,
-    approvals: Sequence[RoleCount] = (),
-    read_only: bool = False,
+    risk: str,
+    approvals: Sequence[RoleCount],
+    read_only: bool,
 ) -> None:
     """Take a ticket through its life, and show missing rights, fields, and states.
 

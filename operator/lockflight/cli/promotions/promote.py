@@ -63,7 +63,7 @@ def promote(
     rollback: bool,
     wait: bool,
     timeout: timedelta,
-    reason: str | None = None,
+    reason: str | None,
 ) -> None:
     """Promote a release to an environment.
 

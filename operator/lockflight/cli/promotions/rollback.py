@@ -1,7 +1,7 @@
 """``rollback`` and ``remove``: roll back or remove an application, and create a change if one is required."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -18,7 +18,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.objects import parse
-from lockflight.cli.options import confirm, environment_option, yes_option
+from lockflight.cli.options import combined, confirm, environment_option, yes_option
 from lockflight.cli.promotions.promote import note_consequences, note_next_step
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import get, invalid
@@ -40,13 +40,16 @@ from lockflight.policy.changes.removal_text import removal_verb
 from lockflight.policy.releases.services import service_of
 from lockflight.writers.notes import note
 
-
-def values_options(command: Callable[..., None]) -> Callable[..., None]:
-    """The options with which a rollback gets other values."""
-    earlier = "Also bring back the secret values of that time. [default: keep those that run]"
-    current = "Keep today's values of the environment. [default: those of that time]"
-    command = click.option("--earlier-secrets", is_flag=True, help=earlier)(command)
-    return click.option("--current-values", is_flag=True, help=current)(command)
+values_options = combined(
+    click.option(
+        "--current-values", is_flag=True, help="Keep today's values of the environment. [default: those of that time]"
+    ),
+    click.option(
+        "--earlier-secrets",
+        is_flag=True,
+        help="Also bring back the secret values of that time. [default: keep those that run]",
+    ),
+)
 
 
 def values_asked_for(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -101,25 +104,22 @@ def release_named_by_to(app: App, target: Environment, application: str | None, 
     return release
 
 
-def _common(command: Callable[..., None]) -> Callable[..., None]:
-    for option in (
-        pass_app,
-        command_options,
-        click.option("--step", "steps", multiple=True, help="For a new change: a rollback step; repeat, in order."),
-        click.option(
-            "--security-impact",
-            "security",
-            metavar="TEXT",
-            help="For a new change: impact on security. [default: that later fixes are undone, or access is removed]",
-        ),
-        click.option("--assessment", help="For a new change: what could go wrong, and how that was checked."),
-        click.option("--reason", help="Why. It is kept in the audit trail, and required for a new change."),
-        click.option("--change", metavar="CHANGE", help="Change to run under. [default: the open change that matches]"),
-        environment_option,
-        click.argument("application"),
-    ):
-        command = option(command)
-    return command
+_common = combined(
+    click.argument("application"),
+    environment_option,
+    click.option("--change", metavar="CHANGE", help="Change to run under. [default: the open change that matches]"),
+    click.option("--reason", help="Why. It is kept in the audit trail, and required for a new change."),
+    click.option("--assessment", help="For a new change: what could go wrong, and how that was checked."),
+    click.option(
+        "--security-impact",
+        "security",
+        metavar="TEXT",
+        help="For a new change: impact on security. [default: that later fixes are undone, or access is removed]",
+    ),
+    click.option("--step", "steps", multiple=True, help="For a new change: a rollback step; repeat, in order."),
+    command_options,
+    pass_app,
+)
 
 
 @click.command(cls=Command)

@@ -1,4 +1,4 @@
-"""The command ``status``, which runs ``board`` or ``why``. Those two and ``diff`` can also be imported from here."""
+"""The command ``status``, which runs ``board`` or ``why``."""
 
 import click
 

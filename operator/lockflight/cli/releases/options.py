@@ -3,11 +3,12 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
 from functools import wraps
-from typing import Any, Final
+from typing import Any
 
 import click
 
 from lockflight.builders.release_settings import FORM
+from lockflight.cli.options import combined
 from lockflight.cli.releases.evidence import ParsedEvidence, ignore_option, parse_evidence
 
 
@@ -40,15 +41,15 @@ class Content:
     told_scope: Sequence[str]
     evidence: Sequence[ParsedEvidence]
     take_over: bool
-    current_images: bool = False
-    irreversible: bool = False
-    drop_values: bool = False
-    scope_since: str | None = None
+    current_images: bool
+    irreversible: bool
+    drop_values: bool
+    scope_since: str | None
     from_git: bool
     plain_http: bool
     helm: str
-    json_settings: Sequence[str] = ()
-    paths: Sequence[str] = ()
+    json_settings: Sequence[str]
+    paths: Sequence[str]
 
     @property
     def has_settings(self) -> bool:
@@ -74,13 +75,10 @@ def content_options(command: Callable[..., None]) -> Callable[..., None]:
         content = Content(**{each.name: given.pop(each.name) for each in fields(Content)})
         command(content=content, **given)
 
-    decorated: Callable[..., None] = with_content
-    for option in reversed(_OPTIONS):
-        decorated = option(decorated)
-    return decorated
+    return _options(with_content)
 
 
-_OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] = (
+_options = combined(
     click.option(
         "--hotfix-of",
         metavar="RELEASE",

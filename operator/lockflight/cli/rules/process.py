@@ -432,7 +432,7 @@ def _has_approved(rule: Rule, user: str, role: str) -> bool:
 @unresolved_root_option
 @command_options
 @pass_app
-def rehearse(app: App, *, paths: Sequence[str], train: str | None, offline: bool = False) -> None:
+def rehearse(app: App, *, paths: Sequence[str], train: str | None, offline: bool) -> None:
     """Print the rules in PATH with their dates laid around now, for kubectl apply on a cluster for trying things.
 
     The next train leaves now, with the releases that are on it. Lead times, soak times, change windows, and a yearly

@@ -63,9 +63,9 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         subdivision=subdivision,
         group_prefix=given["group_prefix"],
         root=root,
-        reviewed_repositories=_repositories(given.get("reviews", ())),
-        starting_commits=_starting_commits(given.get("starting_commits", ()), teams),
-        bought=_bought(given.get("bought", ()), teams),
+        reviewed_repositories=_repositories(given["reviews"]),
+        starting_commits=_starting_commits(given["starting_commits"], teams),
+        bought=_bought(given["bought"], teams),
     )
     if company.starting_commits and not company.reviewed_repositories:
         raise click.UsageError("--starting-commit says where reviews begin: also give --reviews REPOSITORY")

@@ -16,7 +16,7 @@ from lockflight.builders.stack_values import LabelType, read_stack, starter
 from lockflight.cli import output
 from lockflight.cli.app import App
 from lockflight.cli.commands import Group
-from lockflight.cli.options import root_option
+from lockflight.cli.options import helm_option, root_option
 from lockflight.cli.rules.stack_deployers import (
     DEPLOYER_TYPES,
     ArgoCDPlace,
@@ -126,9 +126,7 @@ stack.add_command(print_tool_objects)
 )
 @click.option("--offline", is_flag=True, help="Do not compare the stack with the baselines in a cluster.")
 @root_option
-@click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
+@helm_option
 def init(
     *,
     name: str,
@@ -139,16 +137,16 @@ def init(
     values_only: bool,
     root: str,
     helm: str,
-    deployer: str | None = None,
-    repository: str | None = None,
-    tool_namespace: str | None = None,
-    components: tuple[str, ...] = (),
-    plain_http: bool = False,
-    offline: bool = False,
-    runs_in: str | None = None,
-    destination: str | None = None,
-    control_plane_namespace: str | None = None,
-    namespace_scoped: bool = False,
+    deployer: str | None,
+    repository: str | None,
+    tool_namespace: str | None,
+    components: tuple[str, ...],
+    plain_http: bool,
+    offline: bool,
+    runs_in: str | None,
+    destination: str | None,
+    control_plane_namespace: str | None,
+    namespace_scoped: bool,
 ) -> None:
     """Print a new stack: namespaces, rights and environments, ready for kubectl apply.
 

@@ -15,6 +15,7 @@ from lockflight.api.release import DEFAULT_COMPONENT
 from lockflight.builders.stack_values import LabelType, StackValues, read_stack
 from lockflight.cli import output
 from lockflight.cli.commands import Command
+from lockflight.cli.options import combined
 from lockflight.insight.targets.deployers.application_sets import application_sets
 from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 
@@ -50,26 +51,19 @@ component_option = click.option(
 
 def deployer_options(default: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Add ``--deployer``, ``--repository``, and ``--tool-namespace``. ``default`` describes the first one's."""
-    options = (
-        click.option("--tool-namespace", metavar="NAME", help="Namespace of the tool. [default: argocd, flux-system]"),
-        click.option(
-            "--repository",
-            metavar="oci://HOST/PATH",
-            help="For Argo CD and Flux: where the operator pushes what they apply.",
-        ),
+    return combined(
         click.option(
             "--deployer",
             type=click.Choice(list(DEPLOYER_TYPES), case_sensitive=False),
             help=f"Who applies releases. [default: {default}]",
         ),
+        click.option(
+            "--repository",
+            metavar="oci://HOST/PATH",
+            help="For Argo CD and Flux: where the operator pushes what they apply.",
+        ),
+        click.option("--tool-namespace", metavar="NAME", help="Namespace of the tool. [default: argocd, flux-system]"),
     )
-
-    def add(command: Callable[..., None]) -> Callable[..., None]:
-        for option in options:
-            command = option(command)
-        return command
-
-    return add
 
 
 def chosen_deployer(
@@ -163,7 +157,7 @@ def print_tool_objects(
     environments: Sequence[str],
     cluster: str,
     plain_http: bool,
-    as_sets: bool = False,
+    as_sets: bool,
 ) -> None:
     """Print the objects with which Argo CD or Flux deploys a new component.
 

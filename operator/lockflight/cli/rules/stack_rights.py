@@ -14,6 +14,7 @@ from lockflight.builders.local_chart import LocalChart, downloaded
 from lockflight.builders.release_spec import pair
 from lockflight.builders.stack_values import LabelType, StackValues, default_values, read_stack, starter
 from lockflight.cli.commands import Command
+from lockflight.cli.options import helm_option
 from lockflight.cli.releases.manifest_components import objects_by_environment
 from lockflight.insight.plans.needs.accounts import guard_writers
 from lockflight.insight.plans.needs.environments import ChartInEnvironment, chart_needs
@@ -60,24 +61,22 @@ _UNKNOWN_NAMESPACE: Final = "unknown-namespace"
 )
 @click.option("--kube-version", metavar="VERSION", help="Version of the cluster. [default: the one that Helm assumes]")
 @click.option("--plain-http", is_flag=True, help="Use HTTP instead of HTTPS for the registry.")
-@click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
+@helm_option
 def rights(
     *,
     chart: str | None,
-    manifests: Sequence[str] = (),
-    stack_values: Sequence[str] = (),
-    stack: str | None = None,
-    application: str | None = None,
-    component: str | None = None,
-    release_name: str | None = None,
+    manifests: Sequence[str],
+    stack_values: Sequence[str],
+    stack: str | None,
+    application: str | None,
+    component: str | None,
+    release_name: str | None,
     chart_version: str | None,
     repo: str | None,
     files: Sequence[str],
-    env_values: Sequence[str] = (),
-    api_versions: Sequence[str] = (),
-    kube_version: str | None = None,
+    env_values: Sequence[str],
+    api_versions: Sequence[str],
+    kube_version: str | None,
     plain_http: bool,
     helm: str,
 ) -> None:

@@ -119,10 +119,10 @@ def check(
     tag: str | None,
     count: int,
     exempt: Sequence[str],
-    number: int | None = None,
-    review_branches: Sequence[str] = DEFAULT_REVIEW_BRANCHES,
-    accept_suggestions: bool = False,
-    version_files: Sequence[str] = (),
+    number: int | None,
+    review_branches: Sequence[str],
+    accept_suggestions: bool,
+    version_files: Sequence[str],
 ) -> None:
     """Read a range of commits or an open pull request as the connector does, and show which of them count as reviewed.
 

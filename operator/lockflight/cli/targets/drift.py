@@ -84,7 +84,7 @@ def show(app: App, *, environment: str, application: str | None) -> None:
 @yes_option
 @command_options
 @pass_app
-def accept(app: App, *, environment: str, change: str, yes: bool, digest: str | None = None) -> None:
+def accept(app: App, *, environment: str, change: str, yes: bool, digest: str | None) -> None:
     """Accept the drift in a change, whose deployment then overwrites it. The change has to be approved again."""
     change_request = get(app, ChangeRequest, change)
     if environment not in change_request.spec.environments:

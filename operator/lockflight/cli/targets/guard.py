@@ -229,12 +229,7 @@ def _lines(log: IO[bytes]) -> Iterator[str]:
 @command_options
 @pass_app
 def open_(
-    app: App,
-    target: str,
-    reason: str | None,
-    length: str | None,
-    change: str | None = None,
-    hub_context: str | None = None,
+    app: App, target: str, reason: str | None, length: str | None, change: str | None, hub_context: str | None
 ) -> None:
     """Open break-glass access: the break-glass group may write to NAMESPACE for a limited time.
 
@@ -279,7 +274,7 @@ def open_(
 @_hub_option
 @command_options
 @pass_app
-def close(app: App, target: str, hub_context: str | None = None) -> None:
+def close(app: App, target: str, hub_context: str | None) -> None:
     """End break-glass access to NAMESPACE early, and list what was written while it was open."""
     with _in_this_cluster(app, target):
         namespace = app.api.read_namespace(target)

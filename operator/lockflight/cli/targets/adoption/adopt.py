@@ -18,7 +18,7 @@ from lockflight.builders.release_spec import pair
 from lockflight.builders.stack_values import LabelType, read_stack
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
-from lockflight.cli.options import release_version, root_option
+from lockflight.cli.options import helm_option, release_version, root_option
 from lockflight.cli.rules.stack import group_prefix_option
 from lockflight.cli.rules.stack_deployers import deployer_options, plain_http_option
 from lockflight.cli.targets.adoption.command import Options, adopt_tool_objects, print_secrets, values_secret
@@ -96,9 +96,7 @@ _ONLY_WITH_FROM: Final = ("deployer", "repository", "tool_namespace", "push", "c
     show_default=True,
     help="Folder for the files.",
 )
-@click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
+@helm_option
 @group_prefix_option
 @root_option
 @command_options
