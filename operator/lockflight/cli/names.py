@@ -18,8 +18,9 @@ from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE, Kind
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.operations.changes.raising import is_usable
+from lockflight.operations.changes.states import is_ahead
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.operations.common.objects import get, list_all
+from lockflight.operations.common.objects import exists, get, list_all
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.rollbacks import runs_there
 from lockflight.operations.releases.builds import (
@@ -57,10 +58,6 @@ class Takes:
         return f"You can also give {other} if that is unambiguous{limit}."
 
 
-def _is_ahead(change: ChangeRequest) -> bool:
-    return not change.status.has_ended and change.status.phase is not ChangePhase.REVIEW
-
-
 def _has_lapsed(change: ChangeRequest) -> bool:
     return change.status.phase in (ChangePhase.REJECTED, ChangePhase.EXPIRED, ChangePhase.CANCELED)
 
@@ -72,8 +69,8 @@ def _can_be_verified_again(promotion: Promotion) -> bool:
 
 _APPLICATION: Final = Takes("application", None)
 _RELEASE: Final = Takes("release", RELEASE, adjective="current")
-_CHANGE: Final = Takes("change", CHANGE_REQUEST, _is_ahead)
-_DECIDED: Final = Takes("changes", CHANGE_REQUEST, lambda each: _is_ahead(each) or owes_ratification(each), asks=True)
+_CHANGE: Final = Takes("change", CHANGE_REQUEST, is_ahead)
+_DECIDED: Final = Takes("changes", CHANGE_REQUEST, lambda each: is_ahead(each) or owes_ratification(each), asks=True)
 _IN_REVIEW: Final = Takes("change", CHANGE_REQUEST, lambda each: each.status.phase is ChangePhase.REVIEW, "unreviewed")
 _STARTED: Final = Takes(
     "promotion",
@@ -144,7 +141,7 @@ def _meant(app: Session, name: str, takes: Takes, *, only_reads: bool, yes: bool
     """A name that stands for nothing is returned as it is, because the command knows best what to say about it."""
     kind = takes.kind or RELEASE
     try:
-        if _exists(app, kind, name) or not (releases := _releases_named(app, name)):
+        if exists(app, kind, name) or not (releases := _releases_named(app, name)):
             return name
         related = _related(app, kind, releases)
         fitting = [each for each in related if takes.fits(each)] if takes.fits else _open(app, related)
@@ -174,18 +171,10 @@ def _meant(app: Session, name: str, takes: Takes, *, only_reads: bool, yes: bool
     return str(choices[0].metadata.name)
 
 
-def _exists(app: Session, kind: Kind, name: str) -> bool:
-    try:
-        app.api.get(kind, app.namespace, name)
-    except NotFoundError:
-        return False
-    return True
-
-
 def _releases_named(app: Session, name: str) -> list[Release]:
     """All releases of the application with this name, and the release with this name."""
     releases = releases_of_application(app, name)
-    if name not in releases and _exists(app, RELEASE, name):
+    if name not in releases and exists(app, RELEASE, name):
         releases[name] = get(app, Release, name)
     return list(releases.values())
 

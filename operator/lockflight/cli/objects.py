@@ -1,11 +1,9 @@
-"""Parses objects for commands, and warns if no operator is running to process them."""
+"""Answers a command that was repeated, and warns if no operator is running to process its objects."""
 
 from lockflight.api.models import AnyObject
 from lockflight.cli import output
 from lockflight.cli.app import App
-from lockflight.operations.common import objects
-from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import missing_operator
+from lockflight.operations.common.objects import kind_of, missing_operator
 from lockflight.writers.notes import note
 
 _FIX = "kubectl -n {root} get pods shows why; on an embedded cluster: lockflight dev up"
@@ -20,9 +18,4 @@ def note_missing_operator(app: App, root: str) -> None:
 
 def show_unchanged(app: App, obj: AnyObject) -> None:
     """Answer a command that was repeated."""
-    output.show_object(app, obj.dump(), objects.kind_of(type(obj)).plural, "unchanged")
-
-
-def parse[T: AnyObject](model: type[T], manifest: Manifest) -> T:
-    """Convert a manifest to a model, with a warning if it has fields of a newer version. Raises CliError."""
-    return objects.parse(App(), model, manifest)
+    output.show_object(app, obj.dump(), kind_of(type(obj)).plural, "unchanged")

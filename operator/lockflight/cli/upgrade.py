@@ -20,17 +20,15 @@ from lockflight.api.release import Release
 from lockflight.builders.release_spec import read_values
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.client import Api
 from lockflight.cli.commands import Group
 from lockflight.cli.doctor.tool_settings import SettingsReader, argo_cd_sites
-from lockflight.cli.objects import parse
 from lockflight.cli.options import root_option
 from lockflight.insight.upgrade.finding import UpgradeFinding, UpgradeLevel
 from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from lockflight.operations.calendar.stop_names import readable_namespaces
 from lockflight.operations.common.errors import FAILED, CliError, ForbiddenError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import first_problem
+from lockflight.operations.common.objects import first_problem, parse
 from lockflight.policy.approvals.persons import Persons, persons_of, persons_with
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgment
@@ -97,7 +95,7 @@ def _persons(values: IO[bytes]) -> Persons:
 class _Reader:
     """Reads with the caller's permissions, and remembers what was refused."""
 
-    api: Api
+    app: App
     refused: list[tuple[str, str]] = field(default_factory=list)
 
     def attempt[T](self, what: str, namespace: str, read: Callable[[], T]) -> T | None:
@@ -113,9 +111,9 @@ class _Reader:
 
     def stored(self, kind: Kind, namespace: str | None) -> Iterator[tuple[Manifest, AnyObject | str]]:
         """The objects of a kind, each with its model, or why it has none."""
-        for manifest in self.attempt(kind.name, namespace or "", partial(self.api.list, kind, namespace)) or ():
+        for manifest in self.attempt(kind.name, namespace or "", partial(self.app.api.list, kind, namespace)) or ():
             try:
-                yield manifest, parse(cast("Any", kind.model), manifest)
+                yield manifest, parse(self.app, cast("Any", kind.model), manifest)
             except CliError as error:
                 cause = error.__cause__
                 yield manifest, first_problem(cause) if isinstance(cause, ValidationError) else error.format_message()
@@ -131,7 +129,7 @@ class _Reader:
         texts = {}
         for namespace, name, key in sorted(refs):
             config = self.attempt(
-                f"ConfigMap {name}", namespace, partial(self.api.config, "ConfigMap", namespace, name)
+                f"ConfigMap {name}", namespace, partial(self.app.api.config, "ConfigMap", namespace, name)
             )
             texts[namespace, name, key] = ((config or {}).get("data") or {}).get(key, "")
         return texts
@@ -140,7 +138,7 @@ class _Reader:
         """What the new operator will find in the settings of Argo CD. Only those in this cluster can be read."""
         environments = [each for each in stored if isinstance(each, Environment)]
         releases = [each for each in stored if isinstance(each, Release)]
-        settings, found = SettingsReader(self.api), list[tuple[Site, SettingsJudgment | None]]()
+        settings, found = SettingsReader(self.app.api), list[tuple[Site, SettingsJudgment | None]]()
         for site in argo_cd_sites(environments, releases, root):
             if site.tool_cluster:
                 found.append((site, None))
@@ -151,23 +149,23 @@ class _Reader:
     def operator(self, root: str) -> Manifest | None:
         """The operator's Deployment."""
         deployments = self.attempt(
-            "Deployment", root, partial(self.api.items, f"/apis/apps/v1/namespaces/{root}/deployments")
+            "Deployment", root, partial(self.app.api.items, f"/apis/apps/v1/namespaces/{root}/deployments")
         )
         return next((each for each in deployments or () if each["metadata"]["name"] == "lockflight"), None)
 
     def policies(self) -> list[str] | None:
         """The names of admission policies. Only the API server's metrics name those from files."""
-        registered = self.attempt("ValidatingAdmissionPolicy", "", partial(self.api.items, _POLICIES))
+        registered = self.attempt("ValidatingAdmissionPolicy", "", partial(self.app.api.items, _POLICIES))
         if registered is None:
             return None
         names = [each["metadata"]["name"] for each in registered]
         with suppress(ForbiddenError, NotFoundError):
-            names += set(_LOADED_POLICY.findall(self.api.metrics()))
+            names += set(_LOADED_POLICY.findall(self.app.api.metrics()))
         return names
 
 
 def _read(app: App, root: str, persons: Persons | None) -> InstalledVersion:
-    reader, stack = _Reader(app.api), app.chosen_namespace
+    reader, stack = _Reader(app), app.chosen_namespace
     stored = [each for kind in KINDS for each in reader.stored(kind, stack)]
     if stack and not stored and not reader.refused:
         msg = f"{stack} has no objects of Lockflight: check --namespace"

@@ -13,7 +13,6 @@ from typing import Any, Final, cast
 from zoneinfo import ZoneInfo
 
 import click
-from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import StatedReason
@@ -30,7 +29,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.approvals.sign_off_result import check_that_it_counts
 from lockflight.cli.changes.diff import read_change_diff, show_change_diff
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import parse, show_unchanged
+from lockflight.cli.objects import show_unchanged
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
@@ -63,7 +62,7 @@ from lockflight.operations.approvals.vote_effects import warnings_for
 from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, edit, first_problem, get, list_all
+from lockflight.operations.common.objects import create, edit, get, list_all, parse, validated
 from lockflight.operations.common.reading import readable_objects, readable_release, zone_of_stack
 from lockflight.operations.common.successors import require_no_successor
 from lockflight.policy.approvals.answers import open_deferrals
@@ -630,19 +629,17 @@ def delegate_to(
     """
     person = app.api.whoami().user
     begins = _instant("--start", start) if start else app.now()
-    try:
-        spec = DelegationSpec.model_validate(
-            {
-                "from": person,
-                "to": deputy,
-                "roles": list(roles),
-                "start": begins,
-                "end": _instant("--end", end, begins),
-                "reason": reason,
-            }
-        )
-    except ValidationError as error:
-        raise click.UsageError(first_problem(error)) from error
+    spec = validated(
+        DelegationSpec,
+        {
+            "from": person,
+            "to": deputy,
+            "roles": list(roles),
+            "start": begins,
+            "end": _instant("--end", end, begins),
+            "reason": reason,
+        },
+    )
     for each in readable_objects(app, Delegation, app.namespace):
         is_same = each.spec.with_fields(start=spec.start, end=spec.end) == spec and name in (None, each.metadata.name)
         if is_same and each.spec.start <= spec.start < each.spec.end >= spec.end - _MOMENT:
@@ -663,7 +660,7 @@ def delegate_to(
 def revoke_delegation(app: App, name: str, reason: str) -> None:
     """End a delegation. That withdraws the deputy's approvals, and so also stops a deployment that relies on them."""
     manifest = app.api.get(DELEGATION, app.namespace, name)
-    delegation = parse(Delegation, manifest)
+    delegation = parse(app, Delegation, manifest)
     if delegation.spec.revoke:
         output.show_object(app, manifest, DELEGATION.plural, "unchanged")
     else:

@@ -6,7 +6,6 @@ from functools import partial
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
-from pydantic import ValidationError
 
 from lockflight.api.common import ChangeType, RoleCount, Tier
 from lockflight.api.environment import Environment
@@ -16,7 +15,6 @@ from lockflight.api.promotion import Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import parse
 from lockflight.cli.options import complete_environments, complete_releases, parse_moment
 from lockflight.insight.common.wording import when
 from lockflight.operations.calendar.freezes import (
@@ -33,8 +31,7 @@ from lockflight.operations.calendar.freezes import (
 )
 from lockflight.operations.calendar.stop_names import check_freeze, check_held_application, correct_freeze
 from lockflight.operations.calendar.under_way import note_not_aborted, note_too_late
-from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, edit, first_problem
+from lockflight.operations.common.objects import create, edit, parse, validated
 from lockflight.operations.common.permissions import may
 from lockflight.operations.releases.successors import successors_that_go_on
 from lockflight.policy.calendar.on_train import describe_stop, lift_command
@@ -113,15 +110,12 @@ def now(
     In the operator's namespace (-n lockflight-system), it applies to every stack. Repeating the command declares no
     second freeze.
     """
-    zone, zone_name = _zone(time_zone, needed=end is not None)
+    zone = _zone(time_zone, needed=end is not None)
     start = app.now().astimezone(zone)
-    try:
-        override = _override(overrides, emergencies)
-    except ValidationError as error:
-        raise click.UsageError(first_problem(error)) from error
+    override = _override(overrides, emergencies)
     spec = freeze_spec(
         reason,
-        zone_name,
+        zone.key,
         wall_clock(start),
         _end(end, start, zone) if end else None,
         tiers=tiers,
@@ -152,9 +146,9 @@ def now(
     if not (spec.end or app.as_data):
         _note_who_can_lift(app, freeze_name)
     if abort:
-        note_not_aborted(app, parse(FreezeWindow, created))
+        note_not_aborted(app, parse(app, FreezeWindow, created))
     if not app.as_data:
-        for warning in trains_frozen_by(app, parse(FreezeWindow, created)):
+        for warning in trains_frozen_by(app, parse(app, FreezeWindow, created)):
             note(f"! {warning}")
 
 
@@ -180,7 +174,7 @@ def correct(app: App, name: str, pairs: Sequence[str], future: Sequence[str]) ->
         raise click.UsageError(msg)
     manifest, is_changed = correct_freeze(app, name, replacements, future)
     output.show_object(app, manifest, FREEZE_WINDOW.plural, "corrected" if is_changed else "unchanged")
-    window = parse(FreezeWindow, manifest)
+    window = parse(app, FreezeWindow, manifest)
     if is_changed and (governance := window.status.governance):
         note("the correction counts at once, and like every edit, it is still put to the approvers")
         _note_how_to_approve(app, window, governance.approvals)
@@ -197,7 +191,7 @@ def lift(app: App, name: str, reason: str) -> None:
     If the freeze has an override, or if rules need approval, it stays in force until lifting it is approved.
     """
     lifted, is_changed = lift_freeze(app, name, reason)
-    window = parse(FreezeWindow, lifted)
+    window = parse(app, FreezeWindow, lifted)
     if not is_changed:
         output.show_object(app, lifted, FREEZE_WINDOW.plural, "unchanged")
         _note_how_to_approve(app, window, window.status.missing_approvals or ())
@@ -221,7 +215,7 @@ def _note_how_to_approve(app: App, window: FreezeWindow, needs: Sequence[RoleCou
         note(f"to approve it, others run: {app.command(arguments(window, f'--role {need.role}'))}")
 
 
-def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:
+def _zone(name: str | None, *, needed: bool) -> ZoneInfo:
     """The chosen time zone, else that of this machine. Without an end time, UTC is sufficient."""
     zone_name = name or local_zone_name()
     if zone_name is None:
@@ -230,7 +224,7 @@ def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:
             raise click.UsageError(msg)
         zone_name = "UTC"
     try:
-        return ZoneInfo(zone_name), zone_name
+        return ZoneInfo(zone_name)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:
         msg = f"--time-zone {zone_name!r} is not an IANA time zone: write one such as Europe/Berlin"
         raise click.UsageError(msg) from error
@@ -242,8 +236,7 @@ def _override(overrides: Sequence[str], emergencies: Sequence[str]) -> Override 
         raise click.UsageError(msg)
     if not overrides:
         return None
-    fields = {"approvals": _counts(overrides), "emergency": _counts(emergencies) or None}
-    return Override.model_validate(fields)
+    return validated(Override, {"approvals": _counts(overrides), "emergency": _counts(emergencies) or None})
 
 
 def _counts(texts: Sequence[str]) -> list[dict[str, object]]:
@@ -357,18 +350,17 @@ def _place(
     entries = manifest["spec"].get("applications") or {}
     before = entries.get(application, {}).get("hold") if application else manifest["spec"].get("hold")
     if application and hold and not hold.get("future"):
-        check_held_application(
-            app, parse(Environment, manifest), application, advice="if it is yet to come, add --future"
-        )
+        held = parse(app, Environment, manifest)
+        check_held_application(app, held, application, advice="if it is yet to come, add --future")
     if instead_of and (
-        instead_of == application or _is_known(manifest, instead_of) or not _is_held(manifest, instead_of)
+        instead_of == application or not _is_held_by_mistake(parse(app, Environment, manifest), instead_of)
     ):
         msg = f"--instead-of {instead_of}: nothing is on hold under that wrong name: to end a hold, use unhold"
         raise click.UsageError(msg)
     if before == hold and not instead_of:
         output.show_object(app, manifest, ENVIRONMENT.plural, "unchanged")
         if hold is None:
-            _note_remaining_holds(app, manifest, application)
+            _note_remaining_holds(app, parse(app, Environment, manifest), application)
         return
 
     def entry(name: str, new: dict[str, object] | None) -> object:
@@ -382,30 +374,31 @@ def _place(
         ended = {instead_of: entry(instead_of, None)} if instead_of else {}
         change = {"applications": {application: entry(application, hold), **ended}}
     edited = edit(app, ENVIRONMENT, manifest, change)
-    result = "held" if hold else "still held" if _is_held(edited, application) else "no longer held"
+    if hold is not None:
+        output.show_object(app, edited, ENVIRONMENT.plural, "held")
+        return
+    after = parse(app, Environment, edited)
+    result = "still held" if _is_held(after, application) else "no longer held"
     output.show_object(app, edited, ENVIRONMENT.plural, result)
-    if hold is None:
-        _note_remaining_holds(app, edited, application)
+    _note_remaining_holds(app, after, application)
 
 
-def _is_known(manifest: Manifest, application: str) -> bool:
-    """Whether the operator has found that the application, which is on hold, exists."""
-    return any(each.name == application for each in parse(Environment, manifest).status.known_names or ())
+def _is_held_by_mistake(environment: Environment, name: str) -> bool:
+    """Whether a name is on hold that the operator has found no application for."""
+    return _is_held(environment, name) and all(each.name != name for each in environment.status.known_names or ())
 
 
-def _is_held(manifest: Manifest, application: str | None) -> bool:
+def _is_held(environment: Environment, application: str | None) -> bool:
     """Whether the version of an environment that is in force has this hold."""
-    spec = parse(Environment, manifest).spec
-    settings = (spec.applications or {}).get(application) if application else spec
+    settings = (environment.spec.applications or {}).get(application) if application else environment.spec
     return settings is not None and settings.hold is not None
 
 
-def _note_remaining_holds(app: App, manifest: Manifest, application: str | None) -> None:
-    if _is_held(manifest, application):
-        command = app.command(approve_edit_arguments(parse(Environment, manifest)))
+def _note_remaining_holds(app: App, environment: Environment, application: str | None) -> None:
+    if _is_held(environment, application):
+        command = app.command(approve_edit_arguments(environment))
         note(f"the hold was approved, so its end needs approval, too. Others run: {command}")
-    environment = parse(Environment, manifest)
     for name in service_of(environment, application).names[1:] if application else ():
-        if _is_held(manifest, name):
+        if _is_held(environment, name):
             command = app.command(f"unhold --env {environment.metadata.name} --application {name}")
             note(f"it is still on hold under its other name {name}: {command}")

@@ -19,13 +19,12 @@ from lockflight.cli.changes import life_cycle
 from lockflight.cli.changes.diff import read_change_diff, show_summary
 from lockflight.cli.changes.reopen import reopen, schedule_of, schedule_options, stated_schedule
 from lockflight.cli.commands import Group
-from lockflight.cli.objects import parse
 from lockflight.cli.options import DURATION, change_argument, combined, confirm, environments_option, yes_option
 from lockflight.operations.changes import raising as changes
 from lockflight.operations.changes.raising import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.operations.changes.states import why_not_editable
 from lockflight.operations.common.objects import create as make
-from lockflight.operations.common.objects import get, wait_for
+from lockflight.operations.common.objects import get, parse, wait_for
 from lockflight.operations.common.reading import zone_of_stack
 from lockflight.operations.releases.replacements import find_replacement, group_of_candidate, next_steps
 from lockflight.policy.approvals.separation_of_duties import lacks_submission
@@ -412,8 +411,8 @@ def edit(app: App, /, *, change: str, yes: bool, **given: Any) -> None:
     written, is_changed = changes.edit_change(app, shown, statements)
     output.show_object(app, written, CHANGE_REQUEST.plural, "edited" if is_changed else "unchanged")
     if given["replaces"] and not app.as_data:
-        _note_next_steps(app, parse(ChangeRequest, written))
-    if is_changed and lacks_submission(parse(ChangeRequest, written)):
+        _note_next_steps(app, parse(app, ChangeRequest, written))
+    if is_changed and lacks_submission(parse(app, ChangeRequest, written)):
         note(f"a program created it, so a person has to submit this version: {app.command(f'change submit {change}')}")
 
 

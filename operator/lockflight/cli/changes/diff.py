@@ -19,8 +19,7 @@ from lockflight.cli.options import helm_option, optional_change_argument
 from lockflight.cli.plans.preview import PreviewOptions, show_preview
 from lockflight.insight.changes import view as change_view
 from lockflight.insight.changes.view import ChangeDiff, EnvironmentDiff
-from lockflight.operations.common.errors import NotFoundError
-from lockflight.operations.common.objects import get, list_all
+from lockflight.operations.common.objects import get, get_if_exists, list_all
 from lockflight.operations.common.reading import zone_of_stack
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.decisions import review_acts
@@ -80,18 +79,9 @@ def read_change_diff(app: App, change: ChangeRequest) -> ChangeDiff:
     """Read everything that is shown about a change."""
     stack = change.metadata.namespace
     environments = {e.metadata.name: e for e in list_all(app, Environment, stack)}
-    release = _maybe_release(app, change)
+    release = get_if_exists(app, Release, change.spec.release) if change.spec.release else None
     promotions = list_for_application(app, Promotion, release.spec.application if release else None, stack)
     return change_view.change_diff(change, release, environments, promotions)
-
-
-def _maybe_release(app: App, change: ChangeRequest) -> Release | None:
-    if not change.spec.release:
-        return None
-    try:
-        return get(app, Release, change.spec.release)
-    except NotFoundError:
-        return None
 
 
 def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None, *, whole: bool = False) -> None:

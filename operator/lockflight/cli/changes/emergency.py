@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
@@ -19,7 +18,6 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changes.life_cycle import incident_of, incident_options
 from lockflight.cli.commands import Group
-from lockflight.cli.objects import parse
 from lockflight.cli.options import (
     DURATION,
     application_argument,
@@ -52,7 +50,7 @@ from lockflight.operations.changes.emergencies import (
 )
 from lockflight.operations.common.errors import NotFoundError, TimedOutError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import get, wait_for
+from lockflight.operations.common.objects import get, get_if_exists, parse, wait_for
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
@@ -149,9 +147,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
 def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
     """Return the change of an earlier rollback; None if it has none, or a bulk change."""
     name = order.promotion.change_name
-    with suppress(NotFoundError):
-        return get(app, ChangeRequest, name) if name and "/" not in name else None
-    return None
+    return get_if_exists(app, ChangeRequest, name) if name and "/" not in name else None
 
 
 def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, given: Mapping[str, Any]) -> None:
@@ -234,7 +230,7 @@ def deploy(
     if planned is not None:
         created, result = planned.create(app)
         _show(app, created, RELEASE.plural, result)
-        request = replace(request, release=parse(Release, created))
+        request = replace(request, release=parse(app, Release, created))
     _raise(app, request, given["timeout"])
 
 
@@ -243,9 +239,7 @@ def _creates_release(app: App, name: str, content: Content) -> bool:
         return True
     if content.is_empty:
         return False
-    try:
-        get(app, Release, name)
-    except NotFoundError:
+    if get_if_exists(app, Release, name) is None:
         return True
     app.note(f"! release {name} exists, and is deployed as it is: the options for creating it have no effect")
     return False

@@ -7,11 +7,10 @@ from datetime import timedelta
 from typing import Any
 
 import click
-from pydantic import ValidationError
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, ReviewOutcome
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Condition, find
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -40,7 +39,7 @@ from lockflight.operations.calendar.stop_names import freezes_to_ask_for
 from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.changes import raising as changes
 from lockflight.operations.common.errors import CliError
-from lockflight.operations.common.objects import edit, first_problem, get, wait_for
+from lockflight.operations.common.objects import edit, get, validated, wait_for
 from lockflight.operations.common.reading import zone_of_stack
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.approvals.answers import inherited_holds
@@ -61,7 +60,7 @@ _PAUSED = (reasons.CHANGE_HELD, reasons.OTHER_CHANGE_HELD, reasons.CHANGE_DEFERR
 def submit(app: App, *, change: str, role: str, comment: str | None) -> None:
     """Submit a change that a service account created. You cannot approve it afterwards."""
     change_request = get(app, ChangeRequest, change)
-    if change_request.status.phase is not None and change_request.status.phase.ended:
+    if change_request.status.has_ended:
         msg = f"change {change} is {change_request.status.phase}: raise another one"
         raise CliError(msg)
     generation, user = change_request.metadata.generation, app.api.whoami().user
@@ -258,11 +257,7 @@ def cancel(app: App, change: str, reason: str) -> None:
 
 def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -> dict[str, Any]:
     """An incident for the change's spec. Raises click.UsageError."""
-    try:
-        fields = {"id": incident, "severity": severity, "openedAt": opened_at or now}
-        return Incident.model_validate(fields).dump()
-    except ValidationError as error:
-        raise click.UsageError(first_problem(error)) from error
+    return validated(Incident, {"id": incident, "severity": severity, "openedAt": opened_at or now}).dump()
 
 
 incident_options = combined(
@@ -296,7 +291,6 @@ def regularize(app: App, *, change: str, incident: str, severity: str, opened_at
 
 
 _SIGN_OFF = "SignOff"
-_FINAL_PHASES = (ChangePhase.REJECTED, ChangePhase.EXPIRED, ChangePhase.CANCELED, ChangePhase.CLOSED)
 
 
 @click.command(cls=Command)
@@ -344,7 +338,7 @@ def wait(app: App, *, change: str, step: str | None, condition_type: str, timeou
             and condition.observed_generation == change_request.metadata.generation
         ):
             return change_request, condition
-        if status.phase in _FINAL_PHASES:
+        if status.has_ended:
             msg = f"change {change} is {status.phase}: {condition.message if condition else 'no decision was made'}"
             raise CliError(msg)
         if status.next_steps:

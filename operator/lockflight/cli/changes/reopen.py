@@ -19,6 +19,7 @@ from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import create, get, list_all
 from lockflight.operations.common.reading import zone_of_stack
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
+from lockflight.policy.common.object_names import numbered
 from lockflight.writers.notes import note
 
 _OPEN_FOR: Final = timedelta(days=7)
@@ -100,8 +101,7 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
             require_same(app, each, {"reason": reason, "schedule": stated_schedule(app, schedule_start, schedule_end)})
             show_unchanged(app, each)
             return
-    names = {each.metadata.name for each in changes}
-    name = next(text for number in range(2, len(names) + 3) if (text := f"{change}-{number}") not in names)
+    name = numbered(change, {change, *(each.metadata.name for each in changes)})
     check_fit(app, completed(spec, {}), name)
     created = create(app, ChangeRequest, name, spec, prefix="chg-")
     output.show_object(app, created, CHANGE_REQUEST.plural, "created")

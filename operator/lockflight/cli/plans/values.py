@@ -19,7 +19,7 @@ from lockflight.cli.commands import Command
 from lockflight.cli.options import complete_environments, environment_option, release_argument, root_option
 from lockflight.insight.plans.values import Difference, ExplainedValue, Side, compare_environments, explain_values
 from lockflight.operations.common.errors import CliError, NotFoundError
-from lockflight.operations.common.objects import get, list_all
+from lockflight.operations.common.objects import get, get_if_exists, list_all
 from lockflight.operations.common.reading import objects_in_root
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.clusters import once_for_clusters
@@ -72,12 +72,7 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
 def running_release(app: App, environment: Environment, application: str) -> Release | None:
     """The release that runs in the selected cluster; None if none is running, or if it was deleted."""
     row = environment.target_of(application)
-    if row is None:
-        return None
-    try:
-        return get(app, Release, row.release)
-    except NotFoundError:
-        return None
+    return get_if_exists(app, Release, row.release) if row else None
 
 
 def displayable(value: Any, source: str, secrets: frozenset[str]) -> Any:

@@ -14,7 +14,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import note_missing_operator, parse, show_unchanged
+from lockflight.cli.objects import note_missing_operator, show_unchanged
 from lockflight.cli.options import (
     environment_option,
     promotion_argument,
@@ -27,7 +27,7 @@ from lockflight.insight.steps.wording import describe_standstill, describe_wait
 from lockflight.operations.calendar.under_way import left_by_abort
 from lockflight.operations.changes.consequences import read_consequences
 from lockflight.operations.common.errors import CliError
-from lockflight.operations.common.objects import create, get, wait_for
+from lockflight.operations.common.objects import create, get, parse, wait_for
 from lockflight.operations.promotions.deployed import configuration_change
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.next_steps import Standstills
@@ -75,7 +75,7 @@ def promote(
     """
     action = Action.ROLLBACK if rollback else Action.DEPLOY
     created, result = ensure_promotion(app, release, environment, change, action, reason)
-    promotion = parse(Promotion, created)
+    promotion = parse(app, Promotion, created)
     name = promotion.metadata.name
     if result == "created":
         note_consequences(app, Order(action=action, release=get(app, Release, release), environment=environment))
@@ -162,7 +162,7 @@ def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[P
 def _show_result(app: App, name: str, *, is_old: bool) -> None:
     """Print how a promotion ended; ``is_old``: before this command. Raises CliError unless it succeeded."""
     manifest = app.api.get(PROMOTION, app.namespace, name)
-    finished = parse(Promotion, manifest)
+    finished = parse(app, Promotion, manifest)
     if app.as_data:
         output.show_data(app, manifest)
     if finished.status.phase is not Phase.SUCCEEDED:
@@ -193,7 +193,7 @@ def abort(app: App, promotion: str, reason: str | None) -> None:
     A release that only waits for its sign-off, or for the tests of others, stays deployed: use rollback to undo it.
     """
     manifest, result = abort_promotion(app, promotion, reason)
-    current = parse(Promotion, manifest)
+    current = parse(app, Promotion, manifest)
     output.show_object(app, manifest, PROMOTION.plural, result)
     if app.as_data or current.status.has_ended:
         return

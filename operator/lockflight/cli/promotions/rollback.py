@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Any
 
 import click
-from pydantic import ValidationError
 
 from lockflight.admission.writers import FORBIDDEN, LINE
 from lockflight.api.environment import Environment
@@ -17,11 +16,10 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
-from lockflight.cli.objects import parse
 from lockflight.cli.options import combined, confirm, environment_option, yes_option
 from lockflight.cli.promotions.promote import note_consequences, note_next_step
 from lockflight.operations.common.errors import CliError
-from lockflight.operations.common.objects import get, invalid
+from lockflight.operations.common.objects import get, parse, validated
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.promotions.rollbacks import (
@@ -206,10 +204,7 @@ def _removal_options(given: dict[str, Any]) -> RemovalOptions | None:
             raise click.UsageError(msg)
     if not keeps and left_in is None:
         return None
-    try:
-        return RemovalOptions(keep_running=keeps or None, writers=writers or None, left_in=left_in)
-    except ValidationError as error:
-        raise invalid(error) from error
+    return validated(RemovalOptions, {"keep_running": keeps or None, "writers": writers or None, "left_in": left_in})
 
 
 def _create_promotion(app: App, request: RollbackRequest, change: str | None) -> None:
@@ -237,4 +232,4 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
         return
     if is_new:
         note(f"waiting for change {name}: somebody else has to run {app.command(f'approve {name} --role ROLE')}")
-    note_next_step(app, parse(Promotion, promotion))
+    note_next_step(app, parse(app, Promotion, promotion))

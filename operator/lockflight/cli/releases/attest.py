@@ -12,7 +12,6 @@ from typing import Any
 
 import click
 from click.core import ParameterSource
-from pydantic import ValidationError
 
 from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
 from lockflight.api.kinds import PROMOTION, RELEASE
@@ -22,14 +21,13 @@ from lockflight.api.reviews import COMMIT_ID
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.intent import warn_of_unused
-from lockflight.cli.objects import parse
 from lockflight.cli.options import DURATION, RoleType, attested_argument
 from lockflight.cli.promotions.waits import deployments_so_far, is_step_open, wait_for_step, wait_until_running
 from lockflight.cli.releases import attest_scans
 from lockflight.cli.releases.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
 from lockflight.cli.releases.withdrawals import note_standing_results
 from lockflight.operations.common.errors import CliError
-from lockflight.operations.common.objects import first_problem, get, signed_entry, wait_for
+from lockflight.operations.common.objects import get, parse, signed_entry, validated, wait_for
 from lockflight.operations.common.permissions import append_result
 from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.readers.attestations import Attestation, read_attestation
@@ -76,7 +74,7 @@ def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta
         written = append_result(app, RELEASE, name, "evidence", evidence)
         results.append(f"{evidence['type']}: {evidence['result']}")
         if evidence["result"] == "Withdrawn":
-            note_standing_results(app, parse(Release, written), evidence["type"])
+            note_standing_results(app, parse(app, Release, written), evidence["type"])
     output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
 
 
@@ -117,10 +115,7 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
         "commits": None if options.commits is None else _commits_given(options.commits),
         "attestation": (signed.text or None) if signed else None,
     }
-    try:
-        evidence = EvidenceWord.model_validate({key: value for key, value in fields.items() if value is not None})
-    except ValidationError as error:
-        raise click.UsageError(first_problem(error)) from error
+    evidence = validated(EvidenceWord, {key: value for key, value in fields.items() if value is not None})
     dumped = evidence.dump()
     dumped.pop("groups")
     return dumped, read.remark if read else None

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
-from pydantic import ValidationError
 
 from lockflight.api.common import parse_duration
 from lockflight.api.evidence import EvidenceWord
@@ -17,11 +16,10 @@ from lockflight.api.release import Release
 from lockflight.api.scans import IMAGE_SCAN, MAX_SCAN_REPORTS, MAX_WAIVER, Scan
 from lockflight.cli import output
 from lockflight.cli.app import App
-from lockflight.cli.objects import parse
 from lockflight.cli.releases.withdrawals import note_standing_waivers
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import first_problem, get, signed_entry, wait_for
+from lockflight.operations.common.objects import get, parse, signed_entry, validated, wait_for
 from lockflight.operations.common.permissions import append_result
 from lockflight.policy.calendar.times import read_day
 from lockflight.policy.common.verdicts import format_utc
@@ -104,10 +102,7 @@ def waiver(options: WaiverOptions, now: datetime) -> dict[str, Any]:
         "reason": options.reason,
         "url": options.url,
     }
-    try:
-        entry = EvidenceWord.model_validate(fields).dump()
-    except ValidationError as error:
-        raise click.UsageError(first_problem(error)) from error
+    entry = validated(EvidenceWord, fields).dump()
     del entry["groups"]
     return entry
 
@@ -134,7 +129,7 @@ def send_waiver(app: App, release: Release, entry: dict[str, Any], *, for_all_re
     what = f"waived until {entry['until']}" if "until" in entry else "waiver withdrawn"
     output.show_object(app, written, RELEASE.plural, f"{', '.join(entry['findings'])}: {what} by {signed['by']}")
     if entry["result"] == "Withdrawn":
-        note_standing_waivers(app, parse(Release, written), entry["findings"])
+        note_standing_waivers(app, parse(app, Release, written), entry["findings"])
     own = (each for each in release.status.evidence if each.all_releases and each.by == signed["by"])
     elsewhere = set(entry["findings"]).difference(*(each.findings or () for each in own))
     if for_all_releases and entry["result"] == "Withdrawn" and elsewhere:

@@ -215,10 +215,9 @@ def _progress(app: App, release: Release, environment: str, standstills: Standst
             raise CliError(msg)
     # Without the environments, it is not known which promotions are on the way.
     for promotion in () if standstills.is_known else latest.values():
-        phase = promotion.status.phase
-        if phase and phase.final and phase is not Phase.SUCCEEDED:
+        if promotion.status.has_ended and promotion.status.phase is not Phase.SUCCEEDED:
             raise CliError(describe_result(app, promotion))
-    waiting = [p for p in latest.values() if not (p.status.phase and p.status.phase.final)]
+    waiting = [p for p in latest.values() if not p.status.has_ended]
     if waiting:
         name, status = waiting[-1].metadata.name, waiting[-1].status
         waits_for = describe_wait(status.next_steps, app.now()) or status.waits_for

@@ -46,9 +46,9 @@ from lockflight.operations.approvals.subjects import (
     release_name,
     why_closed,
 )
-from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
+from lockflight.operations.common.errors import CliError, ForbiddenError, InputError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import get, list_all, parse
+from lockflight.operations.common.objects import get, get_if_exists, list_all
 from lockflight.operations.common.permissions import may
 from lockflight.operations.common.session import Session
 from lockflight.policy.approvals.answers import standing_deferrals
@@ -189,9 +189,9 @@ class Decider:
         """The subject as it is now. Raises NotFoundError."""
         subject: Decidable = get(self._app, kind.model, name)  # type: ignore[assignment]
         release = None
-        with suppress(ForbiddenError, NotFoundError):
+        with suppress(ForbiddenError):
             if wanted := release_name(subject):
-                release = parse(self._app, Release, self._app.api.get(RELEASE, self._app.namespace, wanted))
+                release = get_if_exists(self._app, Release, wanted)
         return self.to_decide(subject, field, release)
 
     def to_decide(self, subject: Decidable, field: str, release: Release | None) -> ToDecide:

@@ -239,7 +239,7 @@ def why_closed(to_decide: ToDecide, choice: str) -> str | None:
 
 def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
     status, name = change.status, change.metadata.name
-    has_ended = status.phase is not None and status.phase.ended and not owes_ratification(change)
+    has_ended = status.has_ended and not owes_ratification(change)
     if has_ended and choice in (APPROVED, DEFERRED):
         return f"change {name} is {status.phase}: it has ended"
     is_processed = status.observed_generation == change.metadata.generation

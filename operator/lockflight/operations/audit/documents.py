@@ -15,7 +15,6 @@ from zoneinfo import ZoneInfo
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry
@@ -46,7 +45,7 @@ from lockflight.operations.audit.pruned import Pruned, PrunedFiles, copied_chang
 from lockflight.operations.audit.trail import findings_about, from_archive, read_trail
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import get, list_all, parse, stream_all
+from lockflight.operations.common.objects import get, get_if_exists, list_all, stream_all
 from lockflight.operations.common.reading import zone_of_calendars
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import calendars_of_stack
@@ -87,7 +86,7 @@ class Sources:
 
     def of_release(self, name: str) -> tuple[Release, Material]:
         """Return a release and its material, with the application's other releases, which tell what became of it."""
-        in_cluster = self._find(Release, name)
+        in_cluster = get_if_exists(self._app, Release, name)
         m = self._of_application(in_cluster.spec.application) if in_cluster else None
         subjects = _subjects(about_release(m, name), in_cluster) if m and in_cluster else ()
         records = self._records(record_choice.about_release(name), subjects, self._beginning(name, in_cluster))
@@ -101,7 +100,7 @@ class Sources:
 
     def of_change(self, name: str) -> tuple[ChangeRequest, Material]:
         """Return a change and its material, with what else was deployed to its environments."""
-        change = self._find(ChangeRequest, name)
+        change = get_if_exists(self._app, ChangeRequest, name)
         read_for = change or self._last_copy(name)
         records = self._records_of_change(name, read_for)
         files = self._files(records)
@@ -207,16 +206,10 @@ class Sources:
             return self._records(choice)
         since, release = change.metadata.creation_timestamp, change.spec.release
         if since and release:
-            beginning = self._beginning(release, self._find(Release, release))
+            beginning = self._beginning(release, get_if_exists(self._app, Release, release))
             since = beginning and min(since, beginning)
         stacks = {row.stack for row in change.spec.releases or ()} if self._stack == self._root else set()
         return self._records(choice, since=since, also=stacks)
-
-    def _find[T: Source](self, model: type[T], name: str) -> T | None:
-        try:
-            return parse(self._app, model, self._app.api.get(BY_NAME[model.__name__], self._stack, name))
-        except NotFoundError:
-            return None
 
     def _last_uid(self, change: str, records: Sequence[AuditRecord] | None) -> str | None:
         """Return the UID of the last change with this name in the records."""
@@ -384,7 +377,7 @@ class Sources:
         # A promotion can be in the archive while its release stays.
         named = {each.spec.release_ref.name for each in archived if isinstance(each, Promotion)}
         named -= {each.metadata.name for each in (*m.releases, *archived) if isinstance(each, Release)}
-        releases = [*m.releases, *filter(None, (self._find(Release, name) for name in sorted(named)))]
+        releases = [*m.releases, *filter(None, (get_if_exists(self._app, Release, name) for name in sorted(named)))]
         return replace(
             m,
             releases=with_archived(Release, releases, archived),

@@ -15,7 +15,7 @@ from lockflight.api.release import RESTORED_FROM_ANNOTATION, Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, get, list_all, wait_for
+from lockflight.operations.common.objects import create, exists, get, list_all, wait_for
 from lockflight.operations.common.reading import objects_in_root
 from lockflight.operations.common.session import Session
 from lockflight.policy.audit.retention.archived import digest_of_path, release_folder, with_secrets
@@ -59,7 +59,7 @@ def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Man
         msg = f"the archive has no release {name} of {app.namespace}: check the name and --archive"
         raise NotFoundError(msg)
     missing = {name: release}
-    while release is not None and (base := release.spec.based_on) and not _exists(app, base.name):
+    while release is not None and (base := release.spec.based_on) and not exists(app, RELEASE, base.name):
         release = None if base.name in missing else _archived_release(app, archive, base.name)
         missing |= {base.name: release} if release else {}
     missing = {key: _with_secrets(app, each) for key, each in missing.items()}
@@ -100,12 +100,6 @@ def wait_until_proven(app: Session, name: str, timeout: timedelta) -> Release:
         return release if release.status.digest else None
 
     return wait_for(app, timeout, look, lambda: state[0])
-
-
-def _exists(app: Session, name: str) -> bool:
-    with suppress(NotFoundError):
-        return bool(app.api.get(RELEASE, app.namespace, name))
-    return False
 
 
 def _archived_release(app: Session, archive: Archive, name: str) -> Release | None:

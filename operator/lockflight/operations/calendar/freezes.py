@@ -9,8 +9,6 @@ from datetime import datetime
 from itertools import product
 from typing import Final
 
-from pydantic import ValidationError
-
 from lockflight.api.common import Meta, RoleCount, StatedReason, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import (
@@ -28,7 +26,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.operations.common.errors import ForbiddenError, InputError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import edit_by_name, get, invalid, list_all, parse
+from lockflight.operations.common.objects import edit_by_name, get, list_all, parse, validated
 from lockflight.operations.common.reading import objects_in_root
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import calendars_of_stack
@@ -73,10 +71,7 @@ def freeze_spec(  # noqa: PLR0913
         "override": override,
         "onRunning": OnRunning.ABORT if abort else None,
     }
-    try:
-        return FreezeWindowSpec.model_validate(fields)
-    except ValidationError as error:
-        raise invalid(error) from error
+    return validated(FreezeWindowSpec, fields)
 
 
 def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:

@@ -8,8 +8,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from pydantic import ValidationError
-
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, RollbackPlan, Strategy
 from lockflight.api.common import ChangeType, Ref, Tier
@@ -20,7 +18,7 @@ from lockflight.api.release import Release
 from lockflight.operations.changes.raising import draft
 from lockflight.operations.common.errors import AlreadyExistsError, CliError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, get, invalid, list_all
+from lockflight.operations.common.objects import create, get, list_all, validated
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_existing_promotion, ensure_promotion
@@ -108,24 +106,22 @@ def _change_for(app: Session, request: Emergency) -> tuple[str, ChangeRequestSpe
     }[action]
     reason = request.reason or incident["id"]
     past = {"windows": list(request.freezes), "justification": reason} if request.freezes else None
-    try:
-        spec = ChangeRequestSpec.model_validate(
-            {
-                "type": ChangeType.EMERGENCY,
-                "title": f"{incident['id']}: {what}"[:256],
-                "reason": reason,
-                "incident": incident,
-                "release_ref": Ref(name=release_name),
-                "action": "Remove" if action is Action.REMOVE else None,
-                "earlier_secrets": request.earlier_secrets or None,
-                "environments": (environment,),
-                "rollback_plan": request.rollback_plan,
-                "impact": {"security": request.security},
-                "freeze_override": past,
-            }
-        )
-    except ValidationError as error:
-        raise invalid(error) from error
+    spec = validated(
+        ChangeRequestSpec,
+        {
+            "type": ChangeType.EMERGENCY,
+            "title": f"{incident['id']}: {what}"[:256],
+            "reason": reason,
+            "incident": incident,
+            "release_ref": Ref(name=release_name),
+            "action": "Remove" if action is Action.REMOVE else None,
+            "earlier_secrets": request.earlier_secrets or None,
+            "environments": (environment,),
+            "rollback_plan": request.rollback_plan,
+            "impact": {"security": request.security},
+            "freeze_override": past,
+        },
+    )
     return request.name or _usable_name(app, _name(incident["id"], release_name, environment, action)), spec
 
 

@@ -8,8 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from pydantic import ValidationError
-
 from lockflight.api.change_records import REQUESTER
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
 from lockflight.api.common import ChangeType
@@ -18,6 +16,7 @@ from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.operations.changes.states import (
+    is_ahead,
     why_no_hold_to_end,
     why_not_answerable,
     why_not_cancelable,
@@ -25,10 +24,10 @@ from lockflight.operations.changes.states import (
 )
 from lockflight.operations.common.errors import CliError, InputError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import edit, edit_by_name, invalid, list_all, parse, signed_entry
+from lockflight.operations.common.objects import edit, edit_by_name, list_all, parse, signed_entry, validated
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.successors import require_no_successor
-from lockflight.operations.promotions.dry_run import DryRun
+from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.promotions.promoting import free_name
 from lockflight.operations.promotions.rollbacks import expected_reversals
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
@@ -55,12 +54,11 @@ def default_name(app: Session, release: str, environment: str, standard: str | N
     """
     changes = list_all(app, ChangeRequest, app.namespace)
     patterns = {each.metadata.name: ref.name for each in changes if (ref := each.spec.standard_change_ref)}
-    phases = {existing.metadata.name: existing.status.phase for existing in changes}
-    over = {name for name, phase in phases.items() if phase and (phase.ended or phase is ChangePhase.REVIEW)}
+    over = {each.metadata.name for each in changes if not is_ahead(each)}
     if standard is None:
         # Gate StandardPattern asks for a normal change, although another deployment may yet make this one fit.
         over |= {each.metadata.name for each in changes if exceeded_by_plan(each) is not None}
-    if free_name(release, environment, Action.DEPLOY, over) in phases:
+    if free_name(release, environment, Action.DEPLOY, over) in {each.metadata.name for each in changes}:
         spent = DryRun(app, release, environment).foreseen().spent
         repeated = {name for name, refusal in spent.items() if only_waits(refusal) and patterns.get(name) == standard}
         over |= spent.keys() - repeated
@@ -69,7 +67,7 @@ def default_name(app: Session, release: str, environment: str, standard: str | N
 
 def is_usable(change: ChangeRequest) -> bool:
     """Whether something may still start under it."""
-    return not (change.status.has_ended or change.status.phase is ChangePhase.REVIEW or change.spec.cancel)
+    return is_ahead(change) and not change.spec.cancel
 
 
 def raised_before(
@@ -110,9 +108,8 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
         if misfit is not None and only_waits(misfit):
             app.note(f"! nothing starts under this change in {environment} for now: {misfit.verdict.message}")
         elif misfit is not None:
-            options = f"--release {spec.release} --env {environment} --assessment RISK --security-impact IMPACT"
             msg = f"the change could not be used in {environment}: {misfit.verdict.message}"
-            raise CliError(msg, advice=f"run {app.command(f'change new {options}')}")
+            raise CliError(msg, advice=f"run {new_change_command(app, spec.release, environment)}")
 
 
 def is_first_deployment(release: Release, target: Environment) -> bool:
@@ -157,10 +154,7 @@ def draft(
 
 def completed(drafted: Mapping[str, Any], statements: Mapping[str, Any]) -> ChangeRequestSpec:
     """A draft with the fields that a person has given. Raises InputError."""
-    try:
-        return ChangeRequestSpec.model_validate({**drafted, **{k: value for k, value in statements.items() if value}})
-    except ValidationError as error:
-        raise invalid(error) from error
+    return validated(ChangeRequestSpec, {**drafted, **{k: value for k, value in statements.items() if value}})
 
 
 def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
@@ -174,10 +168,7 @@ def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
 def edited_fields(change: ChangeRequest, statements: Mapping[str, Any]) -> dict[str, Any]:
     """The merge patch of what differs from the change's spec. None removes a field. Raises InputError."""
     before = change.spec.dump()
-    try:
-        after = ChangeRequestSpec.model_validate(_merged(before, statements)).dump()
-    except ValidationError as error:
-        raise invalid(error) from error
+    after = validated(ChangeRequestSpec, _merged(before, statements)).dump()
     return _difference(before, after)
 
 

@@ -4,6 +4,11 @@ from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeReques
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
 
 
+def is_ahead(change: ChangeRequest) -> bool:
+    """Whether it has neither ended nor been carried out."""
+    return not change.status.has_ended and change.status.phase is not ChangePhase.REVIEW
+
+
 def why_not_editable(change: ChangeRequest) -> str | None:
     """Why a change stays as it is; None if its author may edit it."""
     name, phase = change.metadata.name, change.status.phase
@@ -21,7 +26,7 @@ def why_not_editable(change: ChangeRequest) -> str | None:
 def why_not_answerable(change: ChangeRequest) -> str | None:
     """Why there is nothing to answer; None if there is."""
     name, phase = change.metadata.name, change.status.phase
-    if phase is not None and phase.ended:
+    if change.status.has_ended:
         return f"change {name} is {phase}, so nobody decides on it anymore: raise another one"
     return None if standing_deferrals(change) else f"nobody has deferred change {name}, so there is nothing to answer"
 
@@ -31,7 +36,7 @@ def why_no_hold_to_end(change: ChangeRequest) -> str | None:
     name, phase, holds = change.metadata.name, change.status.phase, inherited_holds(change)
     if not holds:
         return f"change {name} has inherited no hold"
-    if phase is not None and phase.ended:
+    if change.status.has_ended:
         return f"change {name} is {phase}, so the hold has passed on: end it in the release's next change"
     if all(each.open_in for each in holds):
         command = f"lockflight -n {holds[0].open_in} change unhold {holds[0].change}"

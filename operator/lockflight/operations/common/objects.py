@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
 
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from lockflight.api.ballots import signed
 from lockflight.api.common import WALL_CLOCK, WALL_CLOCK_ADVICE, abridged, listed, too_many
@@ -107,6 +107,21 @@ def get[T: AnyObject](app: Session, model: type[T], name: str) -> T:
         raise NotFoundError(msg, advice=if_archived(app, name) if kind is RELEASE else "") from error
 
 
+def get_if_exists[T: AnyObject](app: Session, model: type[T], name: str, namespace: str | None = None) -> T | None:
+    """Read an object, by default in the current namespace; None if there is none. Raises CliError."""
+    try:
+        return parse(app, model, app.api.get(kind_of(model), namespace or app.namespace, name))
+    except NotFoundError:
+        return None
+
+
+def exists(app: Session, kind: Kind, name: str) -> bool:
+    """Whether the current namespace has the object, even if this version cannot parse it. Raises CliError."""
+    with suppress(NotFoundError):
+        return bool(app.api.get(kind, app.namespace, name))
+    return False
+
+
 def if_archived(app: Session, name: str) -> str:
     """The advice for the name of a release that is not in the cluster; empty if retention has removed nothing."""
     with suppress(CliError):
@@ -193,10 +208,18 @@ def _valid[T: AnyObject](
 
 def first_problem(problem: Any) -> str:
     """The first error of a pydantic ValidationError, as ``field: what is wrong``."""
-    return invalid(problem).message
+    return _invalid(problem).message
 
 
-def invalid(problem: ValidationError) -> InputError:
+def validated[M: BaseModel](model: type[M], fields: Mapping[str, Any]) -> M:
+    """A model of what a person has given. Raises InputError."""
+    try:
+        return model.model_validate(fields)
+    except ValidationError as error:
+        raise _invalid(error) from error
+
+
+def _invalid(problem: ValidationError) -> InputError:
     """The first error in what a person has given."""
     error = problem.errors()[0]
     field = ".".join(str(part) for part in error["loc"])

@@ -6,13 +6,12 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import RELEASE
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.releases.displaced import Displaced, find_displaced, has_displaced
-from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.operations.common.objects import list_all, parse
+from lockflight.operations.common.errors import CliError, ForbiddenError
+from lockflight.operations.common.objects import get_if_exists, list_all
 from lockflight.operations.common.session import Session
 from lockflight.operations.releases.builds import list_for_application, list_present, releases_of_application
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
@@ -102,8 +101,8 @@ def readable[T: AnyObject](
 
 def readable_release(app: Session, name: str) -> Release | None:
     """Return the release; None if it was deleted, or if the caller may not read it."""
-    with suppress(NotFoundError, ForbiddenError):
-        return parse(app, Release, app.api.get(RELEASE, app.namespace, name))
+    with suppress(ForbiddenError):
+        return get_if_exists(app, Release, name)
     return None
 
 

@@ -263,8 +263,13 @@ class DryRun:
             return (
                 f"run {app.command(f'rollback {application} {place} --to {self._name} --reason WHY --assessment RISK')}"
             )
-        new = app.command(f"change new --release {self._name} {place} --assessment RISK --security-impact IMPACT")
+        new = new_change_command(app, self._name, self._environment)
         return f"run {new}, then {app.command(f'promote {self._name} {place}')}"
+
+
+def new_change_command(app: Session, release: str, environment: str) -> str:
+    """The command that raises a normal change."""
+    return app.command(f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT")
 
 
 def read_for_gates(app: Session, release: Release | None) -> StackObjects | None:

@@ -19,7 +19,7 @@ from lockflight.operations.common.permissions import is_on_call, may
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.successors import require_no_successor
 from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again
-from lockflight.operations.promotions.dry_run import DryRun
+from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.approvals.rights import is_only_on_call
 from lockflight.policy.common.object_names import numbered, promotion_name
@@ -138,9 +138,7 @@ def _note_missing_change(app: Session, release: str, environment: str) -> None:
         is_for_it = change.spec.release == release and environment in change.spec.environments
         if is_for_it and not is_used and not change.status.has_ended:
             return
-    command = app.command(
-        f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
-    )
+    command = new_change_command(app, release, environment)
     app.note(f"that needs a new change: run {command}, and promote again once it is approved")
 
 
@@ -297,7 +295,7 @@ def abort_promotion(app: Session, name: str, reason: str | None = None) -> tuple
 def _still_open(app: Session, manifest: Manifest) -> Promotion:
     """Parse the promotion. Raises CliError if it has ended."""
     promotion = parse(app, Promotion, manifest)
-    if promotion.status.phase and promotion.status.phase.final:
-        msg = f"promotion {promotion.metadata.name} has ended already: {promotion.status.phase.value}"
+    if promotion.status.has_ended:
+        msg = f"promotion {promotion.metadata.name} has ended already: {promotion.status.phase}"
         raise CliError(msg)
     return promotion

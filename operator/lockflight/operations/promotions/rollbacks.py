@@ -8,18 +8,17 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from pydantic import ValidationError
-
-from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
+from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, Strategy
 from lockflight.api.common import ChangeType, Ref, Tier
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
+from lockflight.operations.changes.states import is_ahead
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, ForbiddenError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, get, invalid, list_all
+from lockflight.operations.common.objects import create, get, list_all, validated
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import TRIES, check_existing_promotion, requires_change
@@ -404,7 +403,7 @@ def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> s
         if c.spec.release == release
         and environment in c.spec.environments
         and (c.spec.removes, c.spec.removal) == (request.removes, request.removal)
-        and not (c.status.phase is not None and (c.status.phase.ended or c.status.phase is ChangePhase.REVIEW))
+        and is_ahead(c)
     ]
     if len(fitting) > 1:
         msg = f"{', '.join(sorted(fitting))} all match {release} in {environment}"
@@ -422,24 +421,22 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
         msg = f"{environment} requires a change, and no open one matches"
         raise CliError(msg, advice=advice)
     verb, suffix = (removal_verb(request.removal), "remove") if request.removes else ("back to", "back")
-    try:
-        spec = ChangeRequestSpec.model_validate(
-            {
-                "type": ChangeType.NORMAL,
-                "title": f"{verb} {release} in {environment}"[:256],
-                "reason": request.reason,
-                "release_ref": Ref(name=release),
-                "action": "Remove" if request.removes else None,
-                "removal": request.removal,
-                "earlier_secrets": request.earlier_secrets or None,
-                "environments": (environment,),
-                "risk": {"assessment": request.assessment},
-                "impact": {"security": request.security or _default_security_impact(request)},
-                "rollback_plan": plan_to_undo(app, request),
-            }
-        )
-    except ValidationError as error:
-        raise invalid(error) from error
+    spec = validated(
+        ChangeRequestSpec,
+        {
+            "type": ChangeType.NORMAL,
+            "title": f"{verb} {release} in {environment}"[:256],
+            "reason": request.reason,
+            "release_ref": Ref(name=release),
+            "action": "Remove" if request.removes else None,
+            "removal": request.removal,
+            "earlier_secrets": request.earlier_secrets or None,
+            "environments": (environment,),
+            "risk": {"assessment": request.assessment},
+            "impact": {"security": request.security or _default_security_impact(request)},
+            "rollback_plan": plan_to_undo(app, request),
+        },
+    )
     name = numbered(f"{promotion_name(release, environment)}-{suffix}", taken_names)
     return create(app, ChangeRequest, name, spec.dump())
 

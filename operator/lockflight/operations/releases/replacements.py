@@ -13,7 +13,7 @@ from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import get, list_all
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import read_stack
-from lockflight.operations.promotions.dry_run import DryRun
+from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.releases.builds import Scope
 from lockflight.policy.common.kubectl import approve_arguments
 from lockflight.policy.gates.forecast.path import forecast_path
@@ -31,8 +31,8 @@ def find_replacement(
     get(app, Environment, environment)
     s = read_stack(app, app.root, scope=Scope(fix)).forecast_input(fix, environment).gate_input
     refused = f"{release} cannot replace {candidate}"
-    ordinary = f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
-    instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {app.command(ordinary)}"
+    ordinary = new_change_command(app, release, environment)
+    instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {ordinary}"
     if environment not in s.objects.production_environments:
         msg = f"{refused} in {environment}: raise the change for production, and it holds in all environments"
         raise CliError(msg)

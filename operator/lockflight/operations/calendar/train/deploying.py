@@ -124,7 +124,7 @@ def _outside_of_group(member: Member, change: ChangeRequest, environment: str, o
 def _change(member: Member, environment: str, others: Sequence[str]) -> Item:
     app, name = member.app, f"{member.name}-{environment}"
     for change in (each for each in member.changes if environment in each.spec.environments):
-        if change.status.used_by or not (change.spec.cancel or (change.status.phase and change.status.phase.ended)):
+        if change.status.used_by or change.is_open:
             page = ("changes", app.namespace, change.metadata.name)
             text = f"has change {change.metadata.name}{_outside_of_group(member, change, environment, others)}"
             return replace(member.item(text, name, page), is_done=True)

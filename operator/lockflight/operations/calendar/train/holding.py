@@ -10,15 +10,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from pydantic import ValidationError
-
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.insight.calendar.train import Standing, TrainView
 from lockflight.operations.calendar.freezes import END_OF_HOLD, hold_release, let_go, wall_clock
 from lockflight.operations.calendar.train.listing import Answers, Item, Member, Train
 from lockflight.operations.calendar.train.topics import objections_to
-from lockflight.operations.common.objects import create, edit_by_name, invalid, list_all, parse
+from lockflight.operations.common.objects import create, edit_by_name, list_all, parse, validated
 from lockflight.operations.common.session import Session
 from lockflight.policy.calendar.on_train import describe_stop, is_drop, lift_command, stops_in_force
 from lockflight.policy.common.object_names import numbered
@@ -50,10 +48,7 @@ def ensure_stop(
     start = wall_clock((view.planned_start or view.train.production).astimezone(view.zone))
     train = {"name": view.train.name, "excluded": sorted(excluded) or None, "drop": drop or None}
     fields = {"reason": reason, "timeZone": view.zone.key, "start": start, "applications": applications, "train": train}
-    try:
-        spec = FreezeWindowSpec.model_validate(fields)
-    except ValidationError as error:
-        raise invalid(error) from error
+    spec = validated(FreezeWindowSpec, fields)
     existing = list_all(app, FreezeWindow, app.namespace)
     if any(each.spec.with_fields(reason=spec.reason).dump() == spec.dump() for each in stops_in_force(existing)):
         return

@@ -10,8 +10,6 @@ from datetime import datetime
 from functools import cache
 from typing import Final
 
-from pydantic import ValidationError
-
 from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
@@ -25,7 +23,7 @@ from lockflight.operations.calendar.train.holding import ensure_stop, not_live
 from lockflight.operations.calendar.train.listing import Answers, Item, Member, Train
 from lockflight.operations.changes.raising import cancel_change, edit_change
 from lockflight.operations.common.errors import CliError, InputError
-from lockflight.operations.common.objects import edit_by_name, get, invalid, parse
+from lockflight.operations.common.objects import edit_by_name, get, parse, validated
 from lockflight.operations.common.permissions import may
 from lockflight.operations.promotions.promoting import abort_promotion
 from lockflight.policy.approvals.rights import APPROVAL_ROLES, RELEASE_MANAGER
@@ -217,12 +215,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     kept = {key: wall_clock(time.astimezone(view.zone)) for key, time in passed.items() if time <= app.now()}
 
     def moves(reason: str) -> tuple[MovedTrain, ...]:
-        try:
-            move = MovedTrain.model_validate(
-                {"name": train.name, "production": wall_clock(to), "reason": reason, **kept}
-            )
-        except ValidationError as error:
-            raise invalid(error) from error
+        move = validated(MovedTrain, {"name": train.name, "production": wall_clock(to), "reason": reason, **kept})
         return (*(each for each in before if each is not earlier and each not in misspelled), move)
 
     try:
