@@ -96,7 +96,7 @@ def show_table(table: Table) -> None:
     for header in table.headers:
         view.add_column(header, overflow="fold")
     for row in table.rows:
-        view.add_row(*(Text(one_line(cell), style=_style(cell)) for cell in row))
+        view.add_row(*(Text(one_line(cell), style=_STYLES.get(cell, "")) for cell in row))
     Console(no_color="NO_COLOR" in os.environ).print(view)
 
 
@@ -152,10 +152,6 @@ _STYLES = {
     "Deploying": "cyan",
     "Verifying": "cyan",
 }
-
-
-def _style(cell: str) -> str:
-    return _STYLES.get(cell, "")
 
 
 def show_documents(documents: Sequence[Mapping[str, Any]]) -> None:

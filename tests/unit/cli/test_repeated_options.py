@@ -42,7 +42,7 @@ def test_every_option_of_every_command_collects_or_refuses_a_second_value():
 
 def test_a_work_item_cannot_have_two_titles():
     with pytest.raises(click.UsageError, match="gives PAY-1 two titles"):
-        scope(["PAY-1=Refunds", "PAY-1=Limits"], from_git=False, existing=None, version=None, surroundings=None)
+        scope(["PAY-1=Refunds", "PAY-1=Limits"], "1.0.0", None, None)
 
 
 def test_the_same_value_twice_is_accepted():

@@ -55,6 +55,7 @@ from lockflight.operations.approvals.subjects import (
     REJECTED,
     SIGN_OFFS,
     VERBS,
+    WITHDRAWN,
     ToDecide,
     why_closed,
 )
@@ -74,8 +75,6 @@ from lockflight.policy.releases.routes.status import route_lines
 from lockflight.policy.rules.upstream_environments import declared_upstream
 from lockflight.policy.targets.health.text import health_of_promotion
 from lockflight.writers.notes import note
-
-Decision = Choice
 
 _RULE_KINDS: Final = [BY_NAME[model.__name__] for model in RULE_MODELS]
 _MOMENT: Final = timedelta(minutes=10)
@@ -103,7 +102,7 @@ class DecisionOptions:
     generation: int | None = None
     """The generation that was decided on, like ``plan``."""
 
-    def vote(self, decision: Decision) -> Vote:
+    def vote(self, decision: Choice) -> Vote:
         """The decision with these options."""
         comment, condition = self.comment or "", self.condition or ""
         return Vote(
@@ -157,47 +156,36 @@ _version_options = combined(
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """The object of a decision, as shown to the user."""
+    """The object of a decision, who decides on it, and how it is shown to them."""
 
-    kind: Kind
-    name: str
-    generation: int
-    digest: str
-    """The digest of the plan or rule, to which the decision is bound."""
+    decider: Decider
+    to_decide: ToDecide
     show: Callable[[], None]
-    field: str = APPROVALS
-    decider: Decider | None = None
-    to_decide: ToDecide | None = None
-
-    def read(self, app: App) -> tuple[Decider, ToDecide]:
-        """Who decides, and the object behind what is shown. Raises CliError."""
-        decider = self.decider or Decider(app)
-        return decider, self.to_decide or decider.read(self.kind, self.name, self.field)
 
 
 def decide(
     app: App,
     subject: Subject,
-    decision: Decision,
+    decision: Choice,
     options: DecisionOptions,
     *,
     question: str,
     result: str | None = None,
 ) -> Manifest | None:
     """Check the decision, show the object, ask, and append the decision. None if the user declines."""
-    decider, to_decide = subject.read(app)
+    decider, to_decide = subject.decider, subject.to_decide
     if _is_repeated(decider, to_decide, options, decision, app.now()):
         require_no_successor(app, to_decide.subject)
         if not app.as_data:
             show_unchanged(app, to_decide.subject)
         return to_decide.subject.dump()
     vote = decider.check(to_decide, options.vote(decision))
-    digest = subject.digest
+    generation, digest = to_decide.subject.metadata.generation, to_decide.digest or ""
     if to_decide.is_no(decision):
         digest = to_decide.digest_for(decision, options.plan) or ""
-        named = {"--generation": (options.generation, subject.generation), "--plan": (options.plan, digest)}
+        named = {"--generation": (options.generation, generation), "--plan": (options.plan, digest)}
         for option in (option for option, (given, current) in named.items() if given not in (None, current)):
-            note(f"warning: {option} has no effect, because this counts for {subject.name} as it is now")
+            note(f"warning: {option} has no effect, because this counts for {to_decide.name} as it is now")
     elif to_decide.policy.is_versioned:
         _check_version(app, to_decide, options, vote.role, is_relay=decider.is_program(to_decide))
     if not vote.lacks_reason:
@@ -210,18 +198,18 @@ def decide(
         vote = _with_reason(app, vote, yes=options.yes)
     plan = f", plan {short(digest)}" if digest else ""
     if not confirm(app, f"{question} as {vote.role}{plan}?", yes=options.yes):
-        note(f"{subject.name}: nothing was changed")
+        note(f"{to_decide.name}: nothing was changed")
         return None
-    written = decider.record(to_decide, subject.generation, vote.fields(digest))
+    written = decider.record(to_decide, generation, vote.fields(digest))
     if not app.as_data:
         who = f"{decider.name} for {vote.on_behalf_of}" if vote.on_behalf_of else decider.name
         message = f"{result or decision.lower()} as {vote.role} by {who}{f', plan {digest}' if digest else ''}"
-        output.show_object(app, written, subject.kind.plural, message)
+        output.show_object(app, written, to_decide.kind.plural, message)
     return written
 
 
 def _is_repeated(
-    decider: Decider, to_decide: ToDecide, options: DecisionOptions, decision: Decision, now: datetime
+    decider: Decider, to_decide: ToDecide, options: DecisionOptions, decision: Choice, now: datetime
 ) -> bool:
     """Whether the person has decided exactly this already.
 
@@ -285,7 +273,7 @@ def _check_version(app: App, to_decide: ToDecide, options: DecisionOptions, role
 def decide_on_changes(
     app: App,
     changes: Sequence[str],
-    decision: Decision,
+    decision: Choice,
     options: DecisionOptions,
     is_left_out: Callable[[ChangeRequest], bool] | None = None,
 ) -> None:
@@ -301,7 +289,7 @@ def decide_on_changes(
     for name in dict.fromkeys(changes):
         try:
             subject = _change(app, decider, name, decision, zone)
-            if is_left_out is not None and subject.to_decide is not None and is_left_out(change_of(subject.to_decide)):
+            if is_left_out is not None and is_left_out(change_of(subject.to_decide)):
                 continue
             written = _decide_on_change(app, subject, decision, options)
         except (CliError, InputError) as error:
@@ -320,39 +308,34 @@ def decide_on_changes(
         raise CliError(msg)
 
 
-def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
-    if decision == APPROVED and subject.to_decide is not None and subject.to_decide.is_ratification:
-        return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
+def _decide_on_change(app: App, subject: Subject, decision: Choice, options: DecisionOptions) -> Manifest | None:
+    name, change = subject.to_decide.name, change_of(subject.to_decide)
+    if decision == APPROVED and subject.to_decide.is_ratification:
+        return decide(app, subject, decision, options, question=f"Ratify {name}", result="ratified")
     if options.accepts_loss_of:
         accepted = describe_accepted(options.accepts_loss_of)
-        question, result = f"Accept {accepted}, and approve {subject.name}", f"approved despite {accepted}"
+        question, result = f"Accept {accepted}, and approve {name}", f"approved despite {accepted}"
         return decide(app, subject, decision, options, question=question, result=result)
-    question, result = f"{VERBS[decision].capitalize()} {subject.name}", decision.lower()
+    question, result = f"{VERBS[decision].capitalize()} {name}", decision.lower()
     if numbers := ", ".join(map(str, options.takes_back)):
-        question = f"Take back condition {numbers}, and {VERBS[decision]} {subject.name}"
+        question = f"Take back condition {numbers}, and {VERBS[decision]} {name}"
         result = f"condition {numbers} taken back, and {decision.lower()}"
     written = decide(app, subject, decision, options, question=question, result=result)
-    if written and decision in (REJECTED, "Withdrawn") and subject.to_decide:
-        note_too_late_for_change(app, change_of(subject.to_decide))
-    change = change_of(subject.to_decide) if written and decision == APPROVED and subject.to_decide else None
+    if written and decision in (REJECTED, WITHDRAWN):
+        note_too_late_for_change(app, change)
+    if not written or decision != APPROVED:
+        return written
     # An approval is all that a rollback asks for.
-    if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):
+    if waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]:
         loss = "values" if all(each.reason for each in waiting) else "a fix"
         note(f"! this does not accept the loss of {loss}, for which it still waits: {accept_command(change, waiting)}")
-    if change is not None and subject.to_decide is not None and (rejections := rejections_to_accept(subject.to_decide)):
+    if rejections := rejections_to_accept(subject.to_decide):
         command = app.command(approve_arguments(change, accept_options(rejections)))
         note(f"! {rejections[0]}, and this approval does not end that: to accept it, run {command}")
     return written
 
 
-def _subject(decider: Decider, to_decide: ToDecide, show: Callable[[], None]) -> Subject:
-    generation = to_decide.subject.metadata.generation
-    return Subject(
-        to_decide.kind, to_decide.name, generation, to_decide.digest or "", show, to_decide.field, decider, to_decide
-    )
-
-
-def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Callable[[], ZoneInfo | None]) -> Subject:
+def _change(app: App, decider: Decider, name: str, decision: Choice, zone: Callable[[], ZoneInfo | None]) -> Subject:
     to_decide = decider.read(CHANGE_REQUEST, name, APPROVALS)
     change = change_of(to_decide)
 
@@ -368,10 +351,10 @@ def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Cal
                 output.line(f"this takes back your deferral: {deferral.entry.comment or 'no reason given'}")
         click.echo()
 
-    return _subject(decider, to_decide, show)
+    return Subject(decider, to_decide, show)
 
 
-def _on_changes(name: str, decision: Decision, text: str, *own_options: Callable[[Any], Any]) -> click.Command:
+def _on_changes(name: str, decision: Choice, text: str, *own_options: Callable[[Any], Any]) -> click.Command:
     @click.command(name, cls=Command, help=text)
     @changes_argument
     @own_role_option
@@ -429,7 +412,7 @@ def confirm_conditions(app: App, /, *, change: str, role: str | None, only: int 
     your approval of the plan shown.
     """
     subject = _change(app, Decider(app), change, APPROVED, partial(zone_of_stack, app))
-    decider, to_decide = subject.read(app)
+    decider, to_decide = subject.decider, subject.to_decide
     options = DecisionOptions(role, **given)
     role = role or decider.confirming_role(to_decide, options.on_behalf_of, only)
     chosen = conditions_to_confirm(to_decide, role, only)
@@ -463,7 +446,7 @@ class _RuleType(click.ParamType[tuple[Kind, str]]):
         return kind, name
 
 
-def _on_rule(name: str, decision: Decision, text: str) -> None:
+def _on_rule(name: str, decision: Choice, text: str) -> None:
     @rule.command(name, help=text)
     @click.argument("which", metavar="KIND/NAME", type=_RuleType())
     @own_role_option
@@ -473,9 +456,9 @@ def _on_rule(name: str, decision: Decision, text: str) -> None:
     @command_options
     @pass_app
     def command(app: App, /, *, which: tuple[Kind, str], **given: Any) -> None:
-        subject = _rule(app, *which)
-        question = f"{VERBS[decision].capitalize()} {subject.kind.short} {subject.name}"
-        written = decide(app, subject, decision, DecisionOptions(**given), question=question)
+        kind, rule_name = which
+        question = f"{VERBS[decision].capitalize()} {kind.short} {rule_name}"
+        written = decide(app, _rule(app, kind, rule_name), decision, DecisionOptions(**given), question=question)
         if app.as_data and written is not None:
             output.show_data(app, written)
 
@@ -528,7 +511,7 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
         if isinstance(rule_object, ReleaseCalendar):
             _show_moves(app, rule_object)
 
-    return _subject(decider, to_decide, show)
+    return Subject(decider, to_decide, show)
 
 
 def _show_moves(app: App, calendar: ReleaseCalendar) -> None:
@@ -574,7 +557,7 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     if refuse and revoke:
         msg = "give either --reject or --withdraw, not both"
         raise click.UsageError(msg)
-    decision: Decision = "Withdrawn" if revoke else "Rejected" if refuse else "Approved"
+    decision: Choice = "Withdrawn" if revoke else "Rejected" if refuse else "Approved"
     verb = {"Approved": "Sign off", "Rejected": "Reject", "Withdrawn": "Withdraw your sign-off of"}[decision]
     result = "signed off" if decision == "Approved" else None
     decider = Decider(app)
@@ -582,7 +565,7 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     signed = cast("Promotion", to_decide.subject)
     if revoke and roles_to_take_back(to_decide, decider.name):
         verb, result = "Permit a new test, and take back your rejection of", "rejection taken back"
-    subject = _subject(decider, to_decide, partial(_show_promotion, app, signed))
+    subject = Subject(decider, to_decide, partial(_show_promotion, app, signed))
     written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
     if app.as_data and written is not None:
         output.show_data(app, written)

@@ -1,7 +1,8 @@
 """``rights``: shows who may do what in a stack, and finds problematic combinations of permissions."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
 
 import click
 
@@ -124,21 +125,25 @@ def required_evidence(rules: Iterable[Manifest]) -> Iterator[str]:
 
 def subjects(bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest]) -> tuple[RbacSubject, ...]:
     """Subjects with permissions in Lockflight's API group. ``roles`` are keyed by kind and name."""
-    names = set()
+    return _bound(bindings, roles, _grants_write_access)
+
+
+def _bound(
+    bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest], is_wanted: Callable[[Manifest], bool]
+) -> tuple[RbacSubject, ...]:
+    """The subjects that are bound to a role with a wanted rule."""
+    found = set()
     for binding in bindings:
         ref = binding.get("roleRef", {})
-        if not _grants_write_access(roles.get((ref.get("kind", ""), ref.get("name", "")), {})):
-            continue
-        names |= {_subject(binding, subject) for subject in binding.get("subjects") or ()}
-    return tuple(sorted(names))
+        if any(map(is_wanted, roles.get((ref.get("kind", ""), ref.get("name", "")), {}).get("rules") or ())):
+            found |= {_subject(binding, subject) for subject in binding.get("subjects") or ()}
+    return tuple(sorted(found))
 
 
-def _grants_write_access(role: Manifest) -> bool:
-    """Whether a role grants more than read access in Lockflight's API group."""
-    return any(
-        {GROUP, "*"} & set(rule.get("apiGroups") or ()) and set(rule.get("verbs") or ()) - {"get", "list", "watch"}
-        for rule in role.get("rules") or ()
-    )
+def _grants_write_access(rule: Manifest) -> bool:
+    """Whether a rule grants more than read access in Lockflight's API group."""
+    writes = set(rule.get("verbs") or ()) - {"get", "list", "watch"}
+    return bool(writes and {GROUP, "*"} & set(rule.get("apiGroups") or ()))
 
 
 def findings(subjects: Sequence[SubjectRights], rules: Sequence[Manifest], stack: str) -> Iterator[str]:
@@ -190,24 +195,15 @@ def _listed(granted: Sequence[Right]) -> str:
 
 
 def subjects_with_right(
-    bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest], verbs: Iterable[str], name: str
+    bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest], verb: str, name: str
 ) -> tuple[RbacSubject, ...]:
-    """Subjects with one of ``verbs`` on the approval role or evidence type ``name``, ignoring wildcards."""
-    wanted_verbs, holders = set(verbs), set()
-    for binding in bindings:
-        ref = binding.get("roleRef", {})
-        rules = roles.get((ref.get("kind", ""), ref.get("name", "")), {}).get("rules") or ()
-        if any(_gives(rule, wanted_verbs, name) for rule in rules):
-            holders |= {_subject(binding, subject) for subject in binding.get("subjects") or ()}
-    return tuple(sorted(holders))
+    """Subjects with a verb on the approval role or evidence type ``name``, ignoring wildcards."""
 
+    def gives(rule: Manifest) -> bool:
+        is_named = name in (rule.get("resourceNames") or ()) and verb in (rule.get("verbs") or ())
+        return is_named and bool({"approvalroles", "evidencetypes"} & set(rule.get("resources") or ()))
 
-def _gives(rule: Manifest, verbs: set[str], name: str) -> bool:
-    return bool(
-        {"approvalroles", "evidencetypes"} & set(rule.get("resources") or ())
-        and name in (rule.get("resourceNames") or ())
-        and verbs & set(rule.get("verbs") or ())
-    )
+    return _bound(bindings, roles, gives)
 
 
 def _subject(binding: Manifest, subject: Manifest) -> RbacSubject:
@@ -223,12 +219,11 @@ _VERBS = {StepAction.SIGN_OFF: "sign-off", StepAction.REPORT: "attest"}
 """All other decisions take the verb approve."""
 
 
-@dataclass(slots=True)
+@dataclass
 class RoleHolders:
     """Finds out who can act next. Reads RBAC once, on first use."""
 
     app: App
-    _read: tuple[list[Manifest], dict[tuple[str, str], Manifest]] | None = field(default=None, init=False)
 
     def holders(self, step: NextStep) -> tuple[str, ...]:
         """Subjects with the role that the step asks for, such as ``Group cab``. Empty if it is no role, or unknown."""
@@ -236,15 +231,10 @@ class RoleHolders:
 
     def may(self, verb: str, role: str) -> tuple[str, ...]:
         """Subjects with that verb on a role or a type of evidence. Empty if RBAC cannot be read."""
-        bindings, roles = self._rbac()
-        return tuple(f"{subject.kind} {subject.name}" for subject in subjects_with_right(bindings, roles, [verb], role))
+        return tuple(f"{subject.kind} {subject.name}" for subject in subjects_with_right(*self._rbac, verb, role))
 
+    @cached_property
     def _rbac(self) -> tuple[list[Manifest], dict[tuple[str, str], Manifest]]:
-        if self._read is None:
-            self._read = self._asked()
-        return self._read
-
-    def _asked(self) -> tuple[list[Manifest], dict[tuple[str, str], Manifest]]:
         try:
             return _read_rbac(self.app)
         except UnreachableError:

@@ -1,7 +1,6 @@
 """``change new`` and ``edit``: raise a change, and correct it."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
@@ -29,39 +28,6 @@ from lockflight.operations.common.reading import zone_of_stack
 from lockflight.operations.releases.replacements import find_replacement, group_of_candidate, next_steps
 from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.writers.notes import note
-
-
-@dataclass(frozen=True, slots=True)
-class ActivityOptions:
-    """Options for an activity, which is a change without a release."""
-
-    kind: str | None = None
-    description: str | None = None
-    duration: str | None = None
-    applications: Sequence[str] = ()
-    strategy: str | None = None
-    steps: Sequence[str] = ()
-
-    def spec(self, environments: Sequence[str]) -> dict[str, Any]:
-        """The part of the change's spec that follows from the options. Raises click.UsageError."""
-        if not (self.kind and self.description and self.duration and self.steps):
-            msg = "--activity also needs --description, --duration, and at least one rollback --step"
-            raise click.UsageError(msg)
-        fields = {"kind": self.kind, "description": self.description, "duration": self.duration}
-        return {
-            "type": ChangeType.NORMAL.value,
-            "title": f"{self.kind} in {', '.join(environments)}"[:256],
-            "reason": self.description[:1024],
-            "environments": list(environments),
-            "activity": fields | ({"applications": list(self.applications)} if self.applications else {}),
-            "rollbackPlan": {"strategy": self.strategy or Strategy.MANUAL.value, "steps": list(self.steps)},
-        }
-
-    @property
-    def anything(self) -> bool:
-        """Whether any of it was given."""
-        return any((self.kind, self.description, self.duration, self.applications, self.strategy, self.steps))
-
 
 activity_options = combined(
     click.option(
@@ -96,6 +62,23 @@ impact_options = combined(
     click.option("--customer-impact", "customers", metavar="TEXT", help="Which customers are affected, and how."),
     click.option("--downtime", metavar="DURATION", help="Expected downtime, such as 15m."),
 )
+
+
+def _activity(
+    fields: Mapping[str, Any], strategy: str | None, steps: Sequence[str], places: Sequence[str]
+) -> dict[str, Any]:
+    """The beginning of the spec of an activity, which is a change without a release. Raises click.UsageError."""
+    if not (fields["kind"] and fields["description"] and fields["duration"] and steps):
+        msg = "--activity also needs --description, --duration, and at least one rollback --step"
+        raise click.UsageError(msg)
+    return {
+        "type": ChangeType.NORMAL.value,
+        "title": f"{fields['kind']} in {', '.join(places)}"[:256],
+        "reason": fields["description"][:1024],
+        "environments": list(places),
+        "activity": {name: value for name, value in fields.items() if value},
+        "rollbackPlan": {"strategy": strategy or Strategy.MANUAL.value, "steps": list(steps)},
+    }
 
 
 def _impact(security: str | None, customers: str | None, downtime: str | None) -> dict[str, str] | None:
@@ -266,21 +249,21 @@ def new(
 
     With --bulk, or a release for several environments, give --title, --reason, and --strategy, too.
     """
+    work = {"kind": activity, "description": description, "duration": duration, "applications": list(applications)}
     # With a release, --strategy and --step are its rollback plan, and must not be taken for signs of an activity.
-    plan_of_activity = (None, ()) if release_name or bulk else (strategy, steps)
-    activity_spec = ActivityOptions(activity, description, duration, applications, *plan_of_activity)
+    is_activity = any(work.values()) or bool((strategy or steps) and not (release_name or bulk))
     schedule = schedule_of(app, schedule_start, schedule_end)
     _no_hotfix_by_pattern(hotfix, standard)
-    has_one_subject = sum(map(bool, (release_name, bulk, activity_spec.anything))) == 1
+    has_one_subject = sum(map(bool, (release_name, bulk, is_activity))) == 1
     # An activity has no release that a pattern could cover or a train could take, so it needs a schedule.
-    if not has_one_subject or (activity_spec.anything and (standard or not (schedule_start and schedule_end))):
+    if not has_one_subject or (is_activity and (standard or not (schedule_start and schedule_end))):
         msg = (
             "give --release, or --bulk once per stack, or --activity with --description, --duration, --step, and "
             "--schedule-start and -end"
         )
         raise click.UsageError(msg)
-    if activity_spec.anything:
-        drafted = activity_spec.spec(environments)
+    if is_activity:
+        drafted = _activity(work, strategy, steps, environments)
     # Only for a single target can title, reason, and rollback plan be drafted from the release.
     elif release_name and len(environments) == 1:
         drafted = possible_draft(app, get(app, Release, release_name), get(app, Environment, environments[0]), standard)

@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -21,17 +20,16 @@ from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME
 from lockflight.builders.release_spec import read_values
-from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
+from lockflight.cli.findings import end_with_summary, show_finding
 from lockflight.cli.options import DURATION, unresolved_root_option
 from lockflight.connector.rehearsal import Rehearsal
-from lockflight.insight.common.wording import one_line
-from lockflight.insight.doctor.survey import Finding, Level
+from lockflight.insight.doctor.survey import Finding
 from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.memory import files
 from lockflight.operations.common.discovery import DEFAULT_ROOT
-from lockflight.operations.common.errors import FAILED, ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.changes.ticket_roles import relayed_roles
 from lockflight.policy.changes.tickets import required_system
@@ -39,7 +37,6 @@ from lockflight.policy.rules.effective import normal_change_approvals
 from lockflight.writers.notes import note
 
 _LOGIN_KEYS: Final = ("clientId", "clientSecret", "username", "password", "apiKey", "token")
-_MARKS: Final = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,27 +128,6 @@ def check(
     trial = None if read_only else _Trial(ChangeType(change_type), RiskLevel(risk), approvals, wait)
     findings = asyncio.run(_rehearse(app, system, secret, trial))
     end_with_summary(app, findings)
-
-
-def show_finding(app: App, finding: Finding) -> None:
-    """One line, unless the output is data."""
-    if not app.as_data:
-        margin = f"{_MARKS[finding.level]:<9}{finding.check:<11}"
-        click.echo(margin + one_line(finding.message))
-        if finding.fix:
-            output.line(f"to do: {finding.fix}", len(margin))
-
-
-def end_with_summary(app: App, findings: Sequence[Finding]) -> None:
-    """Count the findings, and fail if one is a problem."""
-    counts = Counter(finding.level for finding in findings)
-    if app.as_data:
-        summary = {"problems": counts[Level.PROBLEM], "warnings": counts[Level.WARNING]}
-        output.show_data(app, {**summary, "findings": [finding.dump() for finding in findings]})
-    else:
-        output.line(f"{counts[Level.PROBLEM]} problem(s), {counts[Level.WARNING]} warning(s)")
-    if counts[Level.PROBLEM]:
-        raise click.exceptions.Exit(FAILED)
 
 
 def _system(app: App, name: str | None, path: str | None, root: str) -> ChangeSystem:

@@ -1,6 +1,5 @@
 """The command ``doctor`` and its output."""
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -11,14 +10,11 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.doctor.survey import take_survey
+from lockflight.cli.findings import end_with_summary, show_finding
 from lockflight.cli.options import root_option
-from lockflight.insight.common.wording import one_line
 from lockflight.insight.doctor import diagnose, fixing_values
-from lockflight.insight.doctor.survey import Finding, Level
-from lockflight.operations.common.errors import FAILED
+from lockflight.insight.doctor.survey import Finding
 from lockflight.writers.yaml_output import dump_documents
-
-_MARKS = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}
 
 
 @click.command(cls=Command)
@@ -64,25 +60,17 @@ def doctor(
     planned = merged([read_values(file, "--values") for file in files])
     survey = take_survey(app, root, planned, registries, namespaces)
     findings = diagnose(survey)
-    values, counts = fixing_values(findings), Counter(finding.level for finding in findings)
+    values = fixing_values(findings)
     if save_values:
         _save(save_values, values)
-    if app.as_data:
-        summary = {"problems": counts[Level.PROBLEM], "warnings": counts[Level.WARNING]}
-        output.show_data(app, {**summary, "findings": [finding.dump() for finding in findings], "values": values})
-    else:
-        _show(findings, values)
-        output.line(f"{counts[Level.PROBLEM]} problem(s), {counts[Level.WARNING]} warning(s)")
-    if counts[Level.PROBLEM]:
-        raise click.exceptions.Exit(FAILED)
+    if not app.as_data:
+        _show(app, findings, values)
+    end_with_summary(app, findings, values=values)
 
 
-def _show(findings: Sequence[Finding], values: Mapping[str, Any]) -> None:
+def _show(app: App, findings: Sequence[Finding], values: Mapping[str, Any]) -> None:
     for finding in findings:
-        margin = f"{_MARKS[finding.level]:<9}{finding.check:<13}"
-        click.echo(margin + one_line(finding.message))
-        if finding.fix:
-            output.line(f"to do: {finding.fix}", len(margin))
+        show_finding(app, finding, 13)
     click.echo()
     if values:
         output.heading("Add these to the values of the operator's chart:")

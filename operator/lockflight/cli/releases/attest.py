@@ -42,20 +42,20 @@ from lockflight.writers.notes import note
 class EvidenceOptions:
     """Options of ``attest`` for evidence."""
 
-    kind: str | None = None
-    junit: Path | Sequence[Path] | None = None
-    sarif: Path | Sequence[Path] | None = None
-    fail_on: str = "error"
-    result: str | None = None
-    role: str | None = None
-    reason: str | None = None
-    url: str | None = None
-    reviewers: tuple[str, ...] = ()
-    authors: tuple[str, ...] = ()
-    attestation: Path | None = None
-    ignored_reports: Sequence[str] = ()
-    since: str | None = None
-    commits: str | None = None
+    kind: str | None
+    junit: Sequence[Path]
+    sarif: Sequence[Path]
+    fail_on: str
+    result: str | None
+    role: str | None
+    reason: str | None
+    url: str | None
+    reviewers: Sequence[str]
+    authors: Sequence[str]
+    attestation: Path | None
+    ignored_reports: Sequence[str]
+    since: str | None
+    commits: str | None
     before_run: frozenset[Stamp] = frozenset()
     """With --run: the stamps of the files that were in the place of the reports before the test."""
 
@@ -87,19 +87,16 @@ def _entries(options: EvidenceOptions) -> list[tuple[dict[str, Any], str | None]
         return [(failure, "one attestation failed and another passed: if the failure was wrong, add --reason WHY")]
     # Without --type, reports of tests and of scans are evidence of two types.
     if options.junit and options.sarif and options.kind is None:
-        return [entry(replace(options, sarif=None)), entry(replace(options, junit=None))]
+        return [entry(replace(options, sarif=())), entry(replace(options, junit=()))]
     return [entry(options, signed)]
 
 
 def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[dict[str, Any], str | None]:
-    """The evidence without its author, and a remark about the report, if any. ``signed`` is the attestation, if it
-    was read already."""
+    """The evidence without its author, and a remark about the report, if any. ``signed`` is its attestation."""
     if options.attestation and (options.junit or options.sarif or options.result):
         msg = "--attestation already contains the result: omit --junit, --sarif, and --result"
         raise click.UsageError(msg)
     read = _read_report(options)
-    if signed is None and options.attestation:
-        signed = read_attestation(options.attestation, options.kind)
     kind, result = (read.evidence.type, read.evidence.result) if read else _stated(options, signed)
     _check_options_fit(options, kind, result)
     fields = {
@@ -163,9 +160,7 @@ def _check_options_fit(options: EvidenceOptions, kind: str, result: str) -> None
 
 def _report_paths(options: EvidenceOptions) -> list[tuple[Path, Format]]:
     given = {Format.TESTS: options.junit, Format.SARIF: options.sarif}
-    return [
-        (path, each) for each, value in given.items() for path in ([value] if isinstance(value, Path) else value or ())
-    ]
+    return [(path, each) for each, paths in given.items() for path in paths]
 
 
 def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:
@@ -268,32 +263,20 @@ _OPTIONS_OF_EVIDENCE = (
 @pass_app
 def attest(
     app: App,
+    /,
     *,
     name: str,
     step: str | None,
-    kind: str | None,
-    junit: Sequence[Path],
-    sarif: Sequence[Path],
-    attestation: Path | None,
-    fail_on: str,
-    result: str | None,
-    role: str | None,
-    reason: str | None,
-    url: str | None,
-    reviewers: Sequence[str],
-    authors: Sequence[str],
     timeout: timedelta,
     comment: str | None,
-    ignored_reports: Sequence[str],
     scans: Sequence[Path],
     allow_empty_scan: bool,
     waived: Sequence[str],
     until: str | None,
-    since: str | None,
-    commits: str | None,
     all_releases: bool,
     test: str | None,
     environment: str | None,
+    **given: Any,
 ) -> None:
     """Attest evidence for a release or, with --step, report the result of an external step or verification.
 
@@ -312,30 +295,34 @@ def attest(
     """
     # The command has four forms: a scan, a waiver of findings, the result of a step, and other evidence. Each of the
     # first three refuses the options of the others, which it would otherwise drop without a word.
-    scope = since or commits
-    other = step or kind or junit or sarif or attestation or reviewers or authors or comment or ignored_reports or scope
-    is_stated = bool(result or scans or allow_empty_scan or waived or until or all_releases or scope or attestation)
+    options = EvidenceOptions(**given)
+    result, role, reason, url = options.result, options.role, options.reason, options.url
+    has_report = options.junit or options.sarif
+    states_result = options.attestation or options.since or options.commits
+    is_evidence = options.kind or has_report or states_result
+    other = step or is_evidence or options.reviewers or options.authors or comment or options.ignored_reports
+    is_waiver = waived or until or all_releases
+    is_stated = bool(result or scans or allow_empty_scan or is_waiver or states_result)
     to_run = _test_to_run(test, step, environment, timeout, is_stated=is_stated)
     # A scan has no result of its own, because each environment decides which findings fail.
     if scans or allow_empty_scan:
-        if not scans or other or waived or until or all_releases or result or role or reason or fail_on != "error":
+        if not scans or other or is_waiver or result or role or reason or options.fail_on != "error":
             msg = "--scan FILE only takes --url and --allow-empty-scan: entry.scan of an environment decides what fails"
             raise click.UsageError(msg)
         read = attest_scans.read_scans(scans, app.now(), may_be_empty=allow_empty_scan)
         attest_scans.report_scans(app, _resolved(app, name, timeout), read, url, timeout)
         return
-    if waived or until or all_releases:
+    if is_waiver:
         if not waived or other:
             msg = "--waive ID only takes --until, --all-releases, --role, --reason, --url, and --result Withdrawn"
             raise click.UsageError(msg)
         warn_of_unused((*_OPTIONS_OF_ENTRIES, "--waive", "--until", "--all-releases"), "on a waiver of findings")
-        stated = attest_scans.WaiverOptions(waived, until, result, role, reason, url, all_releases)
-        waiver = attest_scans.waiver(stated, app.now())
+        waiver = attest_scans.waiver(waived, until, result, role, reason, url, app.now(), all_releases=all_releases)
         attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver, for_all_releases=all_releases)
         return
     # With --run, the test gives the result. Otherwise, the caller has to state it.
     if step is not None:
-        if (result not in ("Passed", "Failed") and test is None) or kind or junit or sarif or attestation or scope:
+        if (result not in ("Passed", "Failed") and test is None) or is_evidence:
             msg = "--step needs --result Passed or Failed, or --run COMMAND, and takes no report"
             raise click.UsageError(msg)
         comment = _comment_of_step(result, reason, comment)
@@ -348,12 +335,8 @@ def attest(
         msg = "--comment is only for --step: for evidence, use --reason"
         raise click.UsageError(msg)
     # Options for reports have no effect without a report, and --fail-on has none without SARIF.
-    of_reports = ("--ignore-report", *(["--fail-on"] if sarif else ())) if junit or sarif else ()
+    of_reports = ("--ignore-report", *(["--fail-on"] if options.sarif else ())) if has_report else ()
     warn_of_unused((*_OPTIONS_OF_EVIDENCE, *of_reports), "without a report that it applies to")
-    options = EvidenceOptions(
-        kind, junit, sarif, fail_on, result, role, reason, url, tuple(reviewers), tuple(authors), attestation
-    )
-    options = replace(options, ignored_reports=ignored_reports, since=since, commits=commits)
     if to_run is not None and environment is not None:
         _test_release(app, name, environment, to_run, options)
     else:

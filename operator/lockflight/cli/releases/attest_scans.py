@@ -1,7 +1,6 @@
 """``attest --scan`` and ``attest --waive``: reports vulnerability scans of images, and waives their findings."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta
 from functools import partial
 from pathlib import Path
@@ -72,35 +71,32 @@ def _append(app: App, name: str, report: dict[str, Any]) -> Manifest | None:
         return None
 
 
-@dataclass(frozen=True, slots=True)
-class WaiverOptions:
-    """Options of ``attest`` for a waiver of findings."""
-
-    findings: Sequence[str]
-    until: str | None
-    result: str | None
-    role: str | None
-    reason: str | None
-    url: str | None
-    all_releases: bool = False
-
-
-def waiver(options: WaiverOptions, now: datetime) -> dict[str, Any]:
+def waiver(
+    findings: Sequence[str],
+    until: str | None,
+    result: str | None,
+    role: str | None,
+    reason: str | None,
+    url: str | None,
+    now: datetime,
+    *,
+    all_releases: bool,
+) -> dict[str, Any]:
     """The entry without its author. Raises click.UsageError."""
-    is_withdrawal = options.result == "Withdrawn" and not options.until
-    is_waiver = options.result in (None, "NotApplicable") and options.until and options.reason
-    if not options.role or not (is_waiver or is_withdrawal):
+    is_withdrawal = result == "Withdrawn" and not until
+    is_waiver = result in (None, "NotApplicable") and until and reason
+    if not role or not (is_waiver or is_withdrawal):
         msg = "--waive needs --role ROLE, and either --until DATE and --reason WHY, or --result Withdrawn"
         raise click.UsageError(msg)
     fields = {
         "type": IMAGE_SCAN,
-        "result": options.result or "NotApplicable",
-        "findings": sorted({name for each in options.findings for name in each.replace(",", " ").split()}),
-        "until": _end(options.until, now) if options.until else None,
-        "allReleases": bool(is_waiver and options.all_releases) or None,
-        "role": options.role,
-        "reason": options.reason,
-        "url": options.url,
+        "result": result or "NotApplicable",
+        "findings": sorted({name for each in findings for name in each.replace(",", " ").split()}),
+        "until": _end(until, now) if until else None,
+        "allReleases": bool(is_waiver and all_releases) or None,
+        "role": role,
+        "reason": reason,
+        "url": url,
     }
     entry = validated(EvidenceWord, fields).dump()
     del entry["groups"]

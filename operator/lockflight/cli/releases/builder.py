@@ -113,7 +113,7 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
     origin, base = _origin(request, runs)
     try:
         built = build_components(app, application, without_config(version), content)
-        spec = _as_given(app, request, runs, origin, _components(request, base, built))
+        spec = _as_given(request, runs, origin, _components(request, base, built))
         check_environment_values(spec)
         spec = with_inherited_names(app, with_release_names(spec, content.release_names), runs, base)
         spec = _marked(_completed(spec, content, runs, base), content, runs, base)
@@ -170,15 +170,12 @@ def _components(request: ReleaseRequest, base: Release | None, built: BuiltCompo
     return {"components": with_values(components_of(base), content.values)}
 
 
-def _as_given(
-    app: App, request: ReleaseRequest, runs: WhatRuns, origin: BaseReleases, parts: dict[str, Any]
-) -> ReleaseSpec:
-    content, version, from_git = request.content, request.version, request.content.from_git
+def _as_given(request: ReleaseRequest, runs: WhatRuns, origin: BaseReleases, parts: dict[str, Any]) -> ReleaseSpec:
+    content, version = request.content, request.version
     based_on = origin.config_of or origin.hotfix_of
-    known = read_surroundings(app, request.application, based_on, runs, content.paths) if from_git else None
-    known = replace(known, scope_since=content.scope_since) if known else None
+    known = _surroundings(request, based_on, runs) if content.from_git else None
     told = {name: getattr(content, name) for name in ("repository", "revision", "branch", "tag", "authors")}
-    found = source(version, {k: v for k, v in told.items() if v}, from_git=from_git, surroundings=known)
+    found = _source(version, {k: v for k, v in told.items() if v}, known)
     existing = known.existing(version, found.revision) if known and found else None
     return build(
         request.application,
@@ -189,7 +186,7 @@ def _as_given(
         [given.evidence for given in content.evidence],
         request.train,
         origin,
-        scope(content.told_scope, from_git=from_git, existing=existing, version=version, surroundings=known),
+        scope(content.told_scope, version, known, existing),
         requirements(content.requires),
         content.replaceable,
         take_over=content.take_over,
@@ -303,9 +300,8 @@ def _normal(stored: Manifest) -> dict[str, Any]:
 # Gives a new release the Helm releases of the one that runs. Under another name, Helm would install it anew.
 
 
-def with_inherited_names(app: App, spec: ReleaseSpec, runs: WhatRuns | None, base: Release | None) -> ReleaseSpec:
+def with_inherited_names(app: App, spec: ReleaseSpec, runs: WhatRuns, base: Release | None) -> ReleaseSpec:
     """``spec`` in which each component that names no Helm release keeps the one that it has in each environment."""
-    runs = runs or WhatRuns(app, spec.application)
     base = base or (runs.named(spec.based_on.name) if spec.based_on else None)
     existing = runs.existing(spec.version)
     model = existing or base or runs.in_highest_tier()
@@ -339,25 +335,19 @@ def _predecessors(spec: ReleaseSpec, earlier: ReleaseSpec, environment: str) -> 
 # The source and the work items of a new release, from options and from Git.
 
 
-def read_surroundings(
-    app: App, application: str, based_on: str | None, runs: WhatRuns | None, paths: Sequence[str]
-) -> Surroundings:
+def _surroundings(request: ReleaseRequest, based_on: str | None, runs: WhatRuns) -> Surroundings:
     """What ``--from-git`` needs from the cluster."""
-    runs = runs or WhatRuns(app, application)
     entries = [each.entry for each in runs.rules.values() if each.entry and each.entry.branches]
     allowed, fixes = [each.branches or () for each in entries], [each.fix_branches or () for each in entries]
-    return Surroundings(application, based_on, runs.releases, allowed, fix_branches=fixes, paths=paths)
+    known = Surroundings(request.application, based_on, runs.releases, allowed, fix_branches=fixes)
+    return replace(known, paths=request.content.paths, scope_since=request.content.scope_since)
 
 
-def source(
-    version: str, options: dict[str, Any], *, from_git: bool, surroundings: Surroundings | None
-) -> Source | None:
+def _source(version: str, options: dict[str, Any], from_git: Surroundings | None) -> Source | None:
     """The source from Git, overridden by options. Authors are added instead."""
-    if not from_git:
+    if from_git is None:
         return Source(**options) if options else None
-    known = replace(
-        surroundings or Surroundings(), authors=options.get("authors", ()), revision=options.get("revision")
-    )
+    known = replace(from_git, authors=options.get("authors", ()), revision=options.get("revision"))
     origin, remarks = read_source(version, surroundings=known)
     for remark in remarks:
         if not (options.get("branch") and "--branch" in remark):
@@ -366,12 +356,7 @@ def source(
 
 
 def scope(
-    texts: Sequence[str],
-    *,
-    from_git: bool,
-    existing: ReleaseSpec | None,
-    version: str | None,
-    surroundings: Surroundings | None,
+    texts: Sequence[str], version: str, from_git: Surroundings | None, existing: ReleaseSpec | None
 ) -> tuple[ScopeItem, ...]:
     """The work items from options and commits. Raises click.UsageError and pydantic.ValidationError.
 
@@ -385,7 +370,7 @@ def scope(
     if existing is not None:
         found = tuple((item.id, item.title) for item in existing.scope)
     else:
-        found = read_scope(version=version, surroundings=surroundings) if from_git else ()
+        found = read_scope(version=version, surroundings=from_git) if from_git else ()
     for key, title in found:
         items.setdefault(key, title)
     return tuple(ScopeItem(id=key, title=title) for key, title in items.items())

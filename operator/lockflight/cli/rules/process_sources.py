@@ -21,13 +21,9 @@ from pydantic import ValidationError
 
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import API_VERSION, GROUP, STACK_LABEL, Manifest
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import Living
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.api.text import text_of
 from lockflight.assets import asset
 from lockflight.cli.app import App
@@ -50,7 +46,7 @@ STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _MANIFEST_KEY: Final = re.compile(r"""\b(apiVersion|kind)["']?\s*:""")
-_RULE_KINDS: Final = {model.__name__: model for model in RULE_MODELS}
+_RULE_KINDS: Final[Mapping[str, type[Rule]]] = {model.__name__: model for model in RULE_MODELS}
 _ROLE_KINDS: Final = ("ClusterRole", "Role")
 _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
 _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency-cab"}
@@ -371,13 +367,7 @@ def contradictions(sources: Sequence[Source]) -> Iterator[RuleConflict]:
 
 def list_rules(app: App) -> list[Rule]:
     """The rules of all namespaces as they are written, approved or not. Raises CliError."""
-    rules: list[Rule] = [
-        *list_all(app, Environment, None),
-        *list_all(app, ReleaseCalendar, None),
-        *list_all(app, FreezeWindow, None),
-        *list_all(app, StandardChange, None),
-    ]
-    return [as_written(rule) for rule in rules]
+    return [as_written(rule) for model in _RULE_KINDS.values() for rule in list_all(app, model, None)]
 
 
 def read_cluster(app: App) -> Source:
@@ -471,5 +461,5 @@ class Roles:
         }
         return [
             Holder(subject.name, subject.kind == "Group", (subject.kind, subject.name) in releasers)
-            for subject in subjects_with_right(bindings, roles, [verb], role)
+            for subject in subjects_with_right(bindings, roles, verb, role)
         ]

@@ -34,7 +34,7 @@ from lockflight.insight.promotions.headline import since_then
 from lockflight.insight.steps.wording import describe_standstill, dump_steps, steps_in_date
 from lockflight.insight.targets.applied_artifacts import describe_tools
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
-from lockflight.operations.common.objects import get, if_archived, list_all, listing_once, parse
+from lockflight.operations.common.objects import get, get_if_exists, if_archived, list_all, listing_once, parse
 from lockflight.operations.common.reading import (
     read_displaced,
     read_outcomes,
@@ -464,8 +464,8 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
 
 
 def _environment_of(app: App, promotion: Promotion) -> Environment | None:
-    with suppress(NotFoundError, ForbiddenError):
-        return get(app, Environment, promotion.spec.environment_ref.name)
+    with suppress(ForbiddenError):
+        return get_if_exists(app, Environment, promotion.spec.environment_ref.name)
     return None
 
 

@@ -22,8 +22,9 @@ from lockflight.api.reviews import (
     tag_ref,
 )
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.changes.tickets import end_with_summary, login_in, show_finding
+from lockflight.cli.changes.tickets import login_in
 from lockflight.cli.commands import Group
+from lockflight.cli.findings import end_with_summary, show_finding
 from lockflight.connector.commit_reading import NOT_MERGED
 from lockflight.connector.source_reading import read_open, read_source
 from lockflight.insight.doctor.survey import Finding, Level

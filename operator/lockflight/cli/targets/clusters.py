@@ -8,7 +8,7 @@ import yaml
 
 from lockflight.api import reasons
 from lockflight.api.cluster import DEFAULT_KEY, Cluster, agent_account
-from lockflight.api.common import API_VERSION, Condition, find, format_duration, parse_duration
+from lockflight.api.common import Condition, find, format_duration, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -17,6 +17,7 @@ from lockflight.cli.objects import note_missing_operator
 from lockflight.cli.options import root_option
 from lockflight.insight.common.wording import when
 from lockflight.operations.common.errors import NotFoundError
+from lockflight.operations.common.manifests import manifest
 from lockflight.operations.common.objects import list_all
 from lockflight.policy.targets.clusters.tokens import read_token
 from lockflight.writers.notes import note
@@ -126,12 +127,7 @@ def initialize(app: App, *, name: str, valid_for: str, service_account: str, roo
                 "metadata": {"name": secret, "namespace": root},
                 "stringData": {DEFAULT_KEY: yaml.safe_dump(kubeconfig, sort_keys=False)},
             },
-            {
-                "apiVersion": API_VERSION,
-                "kind": "Cluster",
-                "metadata": {"name": name, "namespace": root},
-                "spec": {"kubeconfigSecretRef": {"name": secret}},
-            },
+            manifest(Cluster, root, name, {"kubeconfigSecretRef": {"name": secret}}),
         ]
     )
 

@@ -115,9 +115,7 @@ def _show_acceptable(app: App, change: ChangeRequest, environment: str) -> Seque
     if not rows:
         msg = f"nothing of {only or 'what the change brings'} drifted in {environment}: there is nothing to accept"
         raise CliError(msg)
-    for row in rows:
-        for line in _drift_lines(current, row):
-            note("  ".join(cell for cell in line if cell != "-"))
+    _note_drift(current, rows)
     return rows
 
 
@@ -141,9 +139,7 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
     records = {
         (row.namespace, row.application): _record(app, current.in_cluster_of(row), row.application) for row in rows
     }
-    for row in rows:
-        for line in _drift_lines(current, row):
-            note("  ".join(cell for cell in line if cell != "-"))
+    _note_drift(current, rows)
     if not confirm(app, "Revert this to what was last promoted?", yes=yes):
         return
     for row in rows:
@@ -228,6 +224,11 @@ def _record(app: App, environment: Environment, application: str) -> str | None:
         return not ended, change.metadata.creation_timestamp or LONG_AGO
 
     return max(records, key=age).metadata.name if records else None
+
+
+def _note_drift(environment: Environment, rows: Sequence[DriftStatus]) -> None:
+    for line in (line for row in rows for line in _drift_lines(environment, row)):
+        note("  ".join(cell for cell in line if cell != "-"))
 
 
 def _drift_rows(environment: Environment, application: str | None) -> Sequence[DriftStatus]:

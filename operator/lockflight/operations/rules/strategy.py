@@ -7,14 +7,9 @@ from zoneinfo import ZoneInfo
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import Manifest
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.models import AnyObject
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.insight.audit.record_choice import about_rules
 from lockflight.insight.common.document import Document
-from lockflight.insight.rules.process.rules import Process, Rule
+from lockflight.insight.rules.process.rules import RULE_MODELS, Process, Rule
 from lockflight.insight.rules.strategy.document import strategy_document
 from lockflight.insight.rules.strategy.installation import Installation
 from lockflight.operations.audit.trail import read_trail
@@ -35,16 +30,9 @@ def process_document(app: Session, stacks: Sequence[str]) -> tuple[Document, Zon
     stacks = [stack for stack in stacks if stack != app.root]
     namespaces = list(dict.fromkeys((app.root, *stacks))) if stacks else [None]
 
-    def listed[T: AnyObject](model: type[T]) -> list[T]:
-        return [rule for namespace in namespaces for rule in list_all(app, model, namespace)]
-
+    models: Sequence[type[Rule]] = RULE_MODELS
     try:
-        rules: list[Rule] = [
-            *listed(Environment),
-            *listed(ReleaseCalendar),
-            *listed(FreezeWindow),
-            *listed(StandardChange),
-        ]
+        rules = [rule for model in models for namespace in namespaces for rule in list_all(app, model, namespace)]
     except ForbiddenError as error:
         advice = "ask for the ClusterRole lockflight-auditor" if stacks else "name one with -n STACK"
         msg = f"you may not read the rules of {', '.join(filter(None, namespaces)) or 'all stacks'}: {advice} ({error})"

@@ -9,7 +9,8 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from lockflight.api.address import namespace_in
-from lockflight.api.common import API_VERSION, Tier
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
 from lockflight.builders.adoption.build import Builder
 from lockflight.builders.adoption.comparison import Comparison, drafted_values
 from lockflight.builders.adoption.draft import images_by_tag, restart_warning
@@ -24,6 +25,7 @@ from lockflight.cli.targets.adoption.reader import Reader
 from lockflight.cli.targets.adoption.stack import Stack, pattern_of
 from lockflight.cli.targets.adoption.verdicts import UNKNOWN_SOURCE, chart_in
 from lockflight.operations.common.errors import CliError, ForbiddenError
+from lockflight.operations.common.manifests import manifest
 from lockflight.policy.common.commands import promote_command
 from lockflight.policy.plans.model import PROMOTION_LABEL
 from lockflight.writers.notes import note
@@ -41,8 +43,8 @@ class SingleOptions:
     source: str | None
     only: Sequence[str]
     secrecy: Secrecy
-    helm: str = "helm"
-    plain_http: bool = False
+    helm: str
+    plain_http: bool
 
 
 def adopt_namespace(app: App, options: SingleOptions) -> None:
@@ -115,8 +117,7 @@ def _environment(stack: Stack, options: SingleOptions) -> dict[str, Any]:
         spec["exit"] = {"verification": [{"name": "smoke", "helmTest": {"timeout": "5m"}}]}
     if tier is Tier.PRODUCTION:
         spec["changeControl"] = {"normal": {"approvals": [{"role": "cab", "count": 1}]}}
-    metadata = {"name": options.environment, "namespace": stack.name}
-    return {"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec}
+    return manifest(Environment, stack.name, options.environment, spec)
 
 
 def _notes(stack: Stack, release: str, options: SingleOptions) -> Iterator[str]:
