@@ -41,10 +41,8 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
         return
     about = item_about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
     about = replace(about, page=("changes", meta.namespace, meta.name), environments=environments_of(change))
-    command = approve_command(change, "--role {role}")
-    yield from _uncounted(
-        about, meta.uid, status.approvals, status.uncounted_approvals, status.missing_approvals, command
-    )
+    again = replace(about, command=approve_command(change, "--role {role}"))
+    yield from _uncounted(again, meta.uid, status.approvals, status.uncounted_approvals, status.missing_approvals)
     requesters = frozenset(same_person(name) for name in (meta.creator, change.spec.requested_by) if name)
     if status.missing_statements and requesters:
         yield replace(
@@ -101,11 +99,9 @@ def sign_off_notices(promotion: Promotion) -> Iterator[Item]:
         item_about(promotion, "promotion.signOffNotCounted", f"A sign-off of {meta.name} does not count"),
         page=("sign-off", meta.namespace, meta.name),
         environments=((meta.namespace, promotion.spec.environment_ref.name),),
+        command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {{role}}",
     )
-    command = f"lockflight -n {meta.namespace} sign-off {meta.name} --role {{role}}"
-    yield from _uncounted(
-        about, meta.uid, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs, command
-    )
+    yield from _uncounted(about, meta.uid, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs)
 
 
 def rule_notices(rule: Rule) -> Iterator[Item]:
@@ -117,13 +113,11 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
         item_about(rule, "rule.approvalNotCounted", f"An approval of {rule.kind} {meta.name} does not count"),
         page=("cab",),
         environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
+        command=approve_command(rule, "--role {role}"),
     )
-    command = approve_command(rule, "--role {role}")
     uncounted, numbers = status.uncounted_approvals, approval_numbers(status)
     hold = hold_news(rule)
-    for item in _uncounted(
-        about, meta.uid, status.approvals, uncounted, status.missing_approvals, command, numbers=numbers
-    ):
+    for item in _uncounted(about, meta.uid, status.approvals, uncounted, status.missing_approvals, numbers=numbers):
         yield replace(item, title=plain(f"{item.title}: {hold[0]}"), details=(hold[1], *item.details)) if hold else item
 
 
@@ -151,17 +145,16 @@ def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iter
     )
 
 
-def _uncounted(  # noqa: PLR0913
+def _uncounted(
     about: Item,
     uid: str,
     entries: Sequence[Decision],
     uncounted: Sequence[UncountedDecision] | None,
     missing: Sequence[RoleCount] | None,
-    command: str,
     *,
     numbers: Sequence[int] = (),
 ) -> Iterator[Item]:
-    """Yield an item for each decision that does not count, with the command to decide again if that would help."""
+    """Yield an item for each decision that does not count, with the command in ``about`` if deciding again helps."""
     for decision in uncounted or ():
         entry, number = entries[decision.index], numbers[decision.index] if numbers else decision.index
         names = (entry.by, entry.on_behalf_of if isinstance(entry, Approval) else None)
@@ -170,7 +163,7 @@ def _uncounted(  # noqa: PLR0913
             about,
             id=item_id(uid, "not counted", str(number), decision.reason.value),
             details=(plain(decision.message, len(decision.message)), *(["Please decide again."] if again else [])),
-            command=command.format(role=decision.role) if again else "",
+            command=about.command.format(role=decision.role) if again else "",
             role=decision.role,
             only_for=frozenset(same_person(name) for name in names if name),
             data={"reason": decision.reason.value},
