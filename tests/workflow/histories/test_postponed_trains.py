@@ -126,6 +126,16 @@ async def test_without_the_move_the_old_time_counts(bank, is_undone, day, then_r
     assert (last["production"], last.get("postponed")) == ("2027-02-23T08:00:00Z", None)
 
 
+async def test_only_a_role_that_governs_the_calendar_can_reject_a_move(bank):
+    await bank.run("rita", MOVE)
+    await bank.run("carl", f"lockflight -n {ROOT} rule reject lfcal/releases --role ecab --comment Go")
+    assert await runs_on(bank, "2027-02-23") == OLD
+    assert (await first_step(bank))["what"] == "correct or undo the edit of calendar releases"
+
+    await bank.run("cora", f"lockflight -n {ROOT} rule reject lfcal/releases --comment Go")
+    assert await bank.running("production") == {"app": NEW}
+
+
 @pytest.mark.parametrize(
     "spec",
     [

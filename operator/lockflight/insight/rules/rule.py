@@ -28,7 +28,7 @@ from lockflight.policy.audit.events import Difference, RulesChanged
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import is_postponed
 from lockflight.policy.plans.values.secrecy import has_stored_mask, mask_secrets, numbered_mask
-from lockflight.policy.rules.edits import rejection_of
+from lockflight.policy.rules.edits import has_stopping_edit, rejection_of
 from lockflight.policy.rules.unknown_names import names_warning
 lazy from lockflight.policy.rules.approved_versions import last_approved_spec
 
@@ -107,10 +107,12 @@ def describe_versions(rule: Rule) -> str | None:
     stays, approved = f"version {in_force.generation} stays in force", find(rule.status.conditions, reasons.APPROVED)
     is_applied_too = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
     both = ", and whatever either of them freezes is frozen" if is_applied_too else ""
-    if isinstance(rule, ReleaseCalendar) and not rejection_of(rule):
+    if isinstance(rule, ReleaseCalendar) and has_stopping_edit(rule):
         has_new_dates = not set(as_written(rule).spec.critical_dates) <= set(rule.spec.critical_dates)
         both = ", and the critical dates of both stop planned work" if has_new_dates else ""
     if rejection := rejection_of(rule):
+        if isinstance(rule, ReleaseCalendar) and has_stopping_edit(rule):
+            both += f"; what it delays stays held, because the role {rejection.role} does not govern this calendar"
         return f"{stays}, because {rejection.by} has rejected version {generation}{both}"
     if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:
         return approved.message

@@ -31,7 +31,7 @@ from lockflight.policy.calendar.times import (
     parse_wall_time,
     wall_time_to_instant,
 )
-from lockflight.policy.rules.edits import has_open_edit
+from lockflight.policy.rules.edits import has_stopping_edit
 
 _MONTHS: Final = {Every.MONTH: 1, Every.QUARTER: 3}
 
@@ -468,7 +468,7 @@ def _today(calendar_trains: Trains, row: TrainStatus) -> Train | None:
 
 def is_postponed(calendar: ReleaseCalendar, row: TrainStatus) -> bool:
     """Whether an open edit would delay this train to production, or leaves it no valid times. Raises InvalidTime."""
-    train = _today(trains(calendar), row) if has_open_edit(calendar) else None
+    train = _today(trains(calendar), row) if has_stopping_edit(calendar) else None
     if train is None:
         return False
     try:

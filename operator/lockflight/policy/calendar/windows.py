@@ -15,8 +15,7 @@ from typing import Final, NamedTuple
 from lockflight.api.common import ChangeType, Meta, Tier, parse_duration
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, Selector
-from lockflight.api.governance import is_edit_rejected
-from lockflight.api.in_force import as_written, has_edit
+from lockflight.api.in_force import as_written
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ChangeWindow, CriticalDate, OnHolidays, ReleaseCalendar
 from lockflight.policy.calendar.recurrence import NearestSpans, Recurrence, Span, recurrence
@@ -30,6 +29,7 @@ from lockflight.policy.calendar.times import (
 )
 from lockflight.policy.calendar.trains import business_days
 from lockflight.policy.releases.services import service_of
+from lockflight.policy.rules.edits import has_stopping_edit
 
 FOREVER: Final = datetime.max.replace(tzinfo=UTC)
 """The end of a freeze that lasts until a person lifts it."""
@@ -261,8 +261,7 @@ def calendars_for_tier(environment: EnvironmentSpec, calendars: Iterable[Release
 
 
 def _waiting_edit(calendar: ReleaseCalendar) -> ReleaseCalendar | None:
-    waits = has_edit(calendar) and not is_edit_rejected(calendar.status, calendar.metadata.generation)
-    return as_written(calendar) if waits else None
+    return as_written(calendar) if has_stopping_edit(calendar) else None
 
 
 def _as_edited(freeze: FreezeWindow) -> FreezeWindow:

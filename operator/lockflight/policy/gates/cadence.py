@@ -40,7 +40,7 @@ from lockflight.policy.releases.routes.advice import (
 from lockflight.policy.releases.routes.replacement import place_in, replaced_by
 from lockflight.policy.releases.routes.route import Route, route_of
 from lockflight.policy.rules.approval_steps import rule_steps
-from lockflight.policy.rules.edits import has_open_edit
+from lockflight.policy.rules.edits import has_open_edit, has_stopping_edit
 from lockflight.policy.rules.tightening import emergency_terms
 
 CALENDAR_MISSING = Reason("CalendarMissing", "Calendar not found")
@@ -241,7 +241,7 @@ GATE: Final = Gate(
 def unsettled_time(place: Place, *, is_production: bool) -> Verdict | None:
     """Return a verdict if a move names no train, or an edit would delay the train. Raises InvalidTime."""
     calendar, now = place.calendar, place.now
-    edited = as_written(calendar) if has_open_edit(calendar) else None
+    edited = as_written(calendar) if has_stopping_edit(calendar) else None
     unknown, row = trains(calendar).unknown_moves(now), place.train
     try:
         if edited is not None and (unknown_in_edit := trains(edited).unknown_moves(now)):
@@ -314,8 +314,9 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
 
 
 def _approval_steps(calendar: ReleaseCalendar, effect: str) -> tuple[NextStep, ...]:
-    """Return the steps to approve the calendar's edit, or to correct it if it has a mistake elsewhere."""
-    if any(each.reason == reasons.EDIT_INVALID for each in calendar.status.conditions):
+    """Return the steps to approve the calendar's edit, or to correct it if nobody can approve it."""
+    is_invalid = any(each.reason == reasons.EDIT_INVALID for each in calendar.status.conditions)
+    if is_invalid or not has_open_edit(calendar):
         return (calendar_step(calendar, "correct or undo the edit of"),)
     what = f"approve or reject the edit of calendar {calendar.metadata.name}, which {effect}"
     return tuple(each.with_fields(what=what) for each in rule_steps(calendar)) or (

@@ -50,7 +50,7 @@ from lockflight.policy.gates.unplaced import correction, describe_beside_step, d
 from lockflight.policy.promotions.expected_duration import expected_duration
 from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput, with_objects
 from lockflight.policy.releases.routes.status import train_gone_by
-from lockflight.policy.rules.edits import has_open_edit, rejection_of
+from lockflight.policy.rules.edits import has_open_edit, has_stopping_edit, rejection_of
 
 FREEZE_INVALID = Reason("FreezeInvalid", "Freeze is invalid")
 
@@ -229,9 +229,9 @@ def _with_steps(
 def _stopping_edits(inputs: GateInput, closing: Sequence[FreezeWindow], now: datetime) -> list[Rule]:
     """Return the rules whose waiting edits close the gate: a wider freeze and a new critical date hold at once."""
     uids, calendar = {each.metadata.uid for each in closing}, inputs.objects.calendar
-    edited = (each for each in inputs.objects.freezes if each.metadata.uid in uids and has_open_edit(each))
+    edited = (each for each in inputs.objects.freezes if each.metadata.uid in uids and has_stopping_edit(each))
     rules: list[Rule] = [e for e in edited if _holds(inputs, e, now) and not _holds(inputs, as_approved(e), now)]
-    if calendar is not None and has_open_edit(calendar):
+    if calendar is not None and has_stopping_edit(calendar):
         days = critical_days(calendar, range(now.year - 1, now.year + 2))
         rules += [calendar] if any(each.is_edit and each.freeze in closing for each in days) else []
     return rules

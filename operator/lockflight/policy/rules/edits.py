@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Meta
+from lockflight.api.governance import is_edit_rejected
 from lockflight.api.in_force import has_edit
 from lockflight.api.models import Rule
 
@@ -31,3 +32,8 @@ def rejection_of(rule: Rule) -> Approval | None:
 def has_open_edit(rule: Rule) -> bool:
     """Whether the rule has an edit that is neither in force nor rejected. One that was undone does not count."""
     return has_edit(rule) and rejection_of(rule) is None
+
+
+def has_stopping_edit(rule: Rule) -> bool:
+    """Whether what an edit forbids or delays counts already. It does until a role that governs the rule rejects it."""
+    return has_edit(rule) and not is_edit_rejected(rule.status, rule.metadata.generation)
