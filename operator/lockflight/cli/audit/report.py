@@ -17,11 +17,10 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.document_files import Delivery, deliver, document_options
 from lockflight.cli.audit.options import archive_options
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.options import parse_time, root_option, unresolved_root_option
+from lockflight.cli.options import helm_option, parse_time, root_option, unresolved_root_option
 from lockflight.cli.rules.process_sources import (
     InvalidFileError,
     contradictions,
-    helm_option,
     rbac_after_applying,
     read_files,
     rules_after_applying,

@@ -19,14 +19,13 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.approvals.decide import rule as rule_commands
 from lockflight.cli.commands import Group
-from lockflight.cli.options import DURATION, RoleType, comment_option, unresolved_root_option, yes_option
+from lockflight.cli.options import DURATION, RoleType, comment_option, helm_option, unresolved_root_option, yes_option
 from lockflight.cli.rules.process_names import unknown_names
 from lockflight.cli.rules.process_options import ROLES, company_from
 from lockflight.cli.rules.process_sources import (
     Roles,
     Source,
     contradictions,
-    helm_option,
     list_rules,
     parse_source,
     read_cluster,

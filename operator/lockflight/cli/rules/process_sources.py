@@ -54,10 +54,6 @@ _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency
 _OUTLINE: Final = {"kind": (str, "Environment"), "metadata": (dict, "{name: uat}"), "stack": (str, "payments")}
 _RELEASERS: Final = ("lockflight-release-manager", "lockflight-train-manager")
 
-helm_option = click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
-
 
 class InvalidFileError(CliError):
     """A file cannot be used. The command line is right, so its usage is not shown."""
