@@ -34,7 +34,7 @@ from lockflight.policy.plans.values.generated import Generated, Keys, secrets_in
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.drift.facts import is_test_hook, ref_of
 from lockflight.policy.targets.drift.field_managers import autoscaled
-from lockflight.policy.targets.drift.ownership import SPARED
+from lockflight.policy.targets.drift.ownership import SPARED, has_keep_policy
 
 _Identity = tuple[str, str]
 """API group, and the name in the form of ``object_name``."""
@@ -393,7 +393,7 @@ def _removal(name: str, effect: Effect, detail: str = "") -> Removal:
 
 
 def _asks_to_keep(obj: Manifest) -> bool:
-    return annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not annotation(obj, SPARED)
+    return has_keep_policy(obj) and not annotation(obj, SPARED)
 
 
 def _describe_generated(keys: Iterable[str]) -> str:

@@ -25,7 +25,7 @@ from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.drift.facts import CONTAINERS, pod_specs, ref_of
 from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
-from lockflight.policy.targets.drift.ownership import SPARED
+from lockflight.policy.targets.drift.ownership import SPARED, has_keep_policy
 
 Identity = tuple[str, str, str, str]
 """Group, kind, further namespace, and name."""
@@ -109,9 +109,11 @@ def metadata_to_spare(live: Manifest) -> Mapping[str, Any] | None:
     added, tool = {}, annotation(live, APPLIED_BY_ANNOTATION)
     if tool == DeployerType.FLUX and annotation(live, _FLUX_PRUNE) != "disabled":
         added[_FLUX_PRUNE] = "disabled"
-    if annotation(live, _HELM_POLICY).strip().lower() != "keep":
-        # Only objects that lacked "keep" are marked as spared, so one that its chart keeps is never deleted.
+    if annotation(live, _HELM_POLICY) != "keep":
+        # An uninstall also understands "Keep", but an upgrade would delete the object.
         added[_HELM_POLICY] = "keep"
+    if not has_keep_policy(live):
+        # Only objects that lacked "keep" are marked as spared, so one that its chart keeps is never deleted.
         added[SPARED] = ",".join(added)
     options = [option.strip() for option in annotation(live, _ARGO_CD_OPTIONS).split(",")]
     if tool == DeployerType.ARGO_CD and "Prune=false" not in options:

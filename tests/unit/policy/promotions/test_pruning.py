@@ -33,6 +33,8 @@ def deployment(**pod: Any) -> dict[str, Any]:
         ({TOOL: "Flux", PRUNE: "disabled"}, {POLICY: "keep"}, {POLICY, SPARED}),
         ({TOOL: "ArgoCD", OPTIONS: "Validate=false"}, {OPTIONS: "Validate=false,Prune=false"}, {POLICY, SPARED}),
         ({POLICY: "keep"}, {POLICY: "keep"}, set()),
+        ({POLICY: "Keep"}, {POLICY: "keep"}, set()),
+        ({POLICY: "keep\n"}, {POLICY: "keep"}, set()),
     ],
 )
 def test_a_mark_stops_the_deployer_and_only_what_it_added_is_taken_back(

@@ -36,6 +36,7 @@ from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.outside import applied_by_lockflight, applied_by_tool, outside_of_artifact
 from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
+from lockflight.policy.targets.drift.ownership import has_keep_policy
 
 MANIFEST_TYPE: Final = "application/vnd.oci.image.manifest.v1+json"
 TOOL_LABELS: Final = (DEPLOYER_LABEL, DEPLOYER_NAMESPACE_LABEL, ARTIFACT_LABEL, *PLACEMENT_LABELS)
@@ -103,7 +104,7 @@ def write_documents(objects: Iterable[Manifest]) -> bytes:
 
 def is_kept(obj: Manifest) -> bool:
     """Whether the object stays when a release no longer has it. With a definition, all of its objects would go."""
-    return annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" or is_definition(obj)
+    return has_keep_policy(obj) or is_definition(obj)
 
 
 def unsupported_values(environment: str, spec: EnvironmentSpec, application: str | None) -> str:

@@ -99,8 +99,13 @@ def metadata_to_leave_behind() -> dict[str, Any]:
     return {"labels": {_MANAGED_BY: None}}
 
 
+def has_keep_policy(obj: Mapping[str, Any]) -> bool:
+    """Whether the object asks Helm not to delete it, in any spelling that an uninstall understands."""
+    return annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep"
+
+
 def is_older_and_not_kept(live: Mapping[str, Any], time: datetime) -> bool:
     """Whether the object is older than ``time``, and uninstalling would delete it."""
     created = live["metadata"].get("creationTimestamp")
     is_older = bool(created) and datetime.fromisoformat(created) < time
-    return is_older and annotation(live, "helm.sh/resource-policy") != "keep"
+    return is_older and not has_keep_policy(live)
