@@ -86,7 +86,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             return passed(warning, reasons.REQUIREMENT_IGNORED)
         return passed("the required applications run here", reasons.PASSED)
     if problems and _is_on_the_older_line(inputs, now):
-        problems = [each for each in problems if each.reason not in _MISMATCHES]
+        required = {each.application for each in inputs.release.spec.requires}
+        problems = [e for e in problems if e.neighbor.application in required and e.reason not in _MISMATCHES]
         if not problems:
             return passed("; ".join(_mismatches(inputs)), reasons.REQUIREMENT_IGNORED)
     if problems:
@@ -312,6 +313,8 @@ def _required_by_others(inputs: GateInput, now: datetime) -> Verdict | None:
                     each for each in n.promotions if each.spec.action is Action.REMOVE and not each.status.has_ended
                 )
                 return verdict.behind(*removals)
+        if (unknown := _unknown_dependent(inputs, n, None)) is not None:
+            return replace(_closed(inputs, unknown, now), retry_at=now + RECHECK_INTERVAL)
     return None
 
 
@@ -336,7 +339,26 @@ def _broken_dependent(inputs: GateInput, n: RelatedApplication) -> _Problem | No
                 f"excludes {version}"
             )
             return _Problem(n, reasons.BREAKS_DEPENDENT, message)
-    return None
+    return _unknown_dependent(inputs, n, inputs.release)
+
+
+def _unknown_dependent(inputs: GateInput, n: RelatedApplication, own: Release | None) -> _Problem | None:
+    """Return the problem if it is unknown which release of ``n`` runs, and one that may would not accept ``own``.
+
+    None stands for a removal. Releases below the lowest one that the environment lists are taken to be gone.
+    """
+    if not n.problem:
+        return None
+    application = inputs.release.spec.application
+    lowest = min((version_order(each.version) for each in inputs.environment.targets_of(n.application)), default=None)
+    possible = (each for each in n.releases.values() if lowest is None or version_order(each.spec.version) >= lowest)
+    if (refusing := next((each for each in possible if not accepts(each, application, own)), None)) is None:
+        return None
+    message = (
+        f"{refusing.metadata.name} requires {application} {required_version(refusing, application)}, and it cannot be "
+        f"determined whether it runs here: {n.problem}"
+    )
+    return _Problem(n, reasons.CANNOT_EVALUATE, message)
 
 
 def _untested_combination(inputs: GateInput) -> Verdict | None:

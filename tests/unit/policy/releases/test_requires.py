@@ -99,6 +99,18 @@ def test_rollbacks_are_warned_but_not_blocked(reason: str, given: dict[str, Any]
     assert found.message
 
 
+@pytest.mark.parametrize(
+    ("action", "accepted", "is_open"),
+    [("Deploy", "<2", False), ("Deploy", ">=2", True), ("Remove", ">=2", False), ("Rollback", "<2", True)],
+)
+def test_a_dependent_counts_while_its_version_is_unknown(action: str, accepted: str, is_open: bool) -> None:
+    dependent = ledger(requires=[{"application": "payments", "version": accepted}])
+    unknown = {"release": None, "problem": "Helm's storage cannot be read", "releases": {"ledger-1.3.0": dependent}}
+    found = verdict(reasons.REQUIRES, beside_ledger(needs=False, action=action, **unknown))
+    assert found.open is is_open
+    assert is_open or (found.reason == reasons.CANNOT_EVALUATE and "Helm's storage cannot be read" in found.message)
+
+
 def test_a_requirement_that_was_not_read_closes_the_gate() -> None:
     s = world(release=release(requires=NEEDS))
     assert verdict(reasons.REQUIRES, s).reason == reasons.CANNOT_EVALUATE
