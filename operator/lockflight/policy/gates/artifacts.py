@@ -268,15 +268,14 @@ def _config_release_problem(inputs: GateInput, plan: Plan) -> Verdict | None:
             "only change values",
             _new_version(inputs),
         )
-    base_images = _image_identities(
-        i for row in base.status.environments if row.digest == base.status.digest for i in row.images
-    )
-    base_images |= _image_identities(_local_images(inputs))
-    if not base_images:
+    deployment_records = [each for each in base.status.environments if each.digest == base.status.digest]
+    base_images = _image_identities(image for each in deployment_records for image in each.images)
+    if not deployment_records:
         name, request = base.metadata.name, inputs.request
         first = team_repairs(request, f"promote {name} first", plan_command(request.stack, name, request.environment))
         message = f"{name} has not run anywhere yet, so its images are not known"
         return waiting(reasons.UPSTREAM_NOT_PASSED, message, first).consequence_of(reasons.ORDER)
+    base_images |= _image_identities(_local_images(inputs))
     base_images |= _copies(inputs, plan, base_images)
     added = _images_where(plan, lambda image: not _is_among(image, base_images))
     if added:

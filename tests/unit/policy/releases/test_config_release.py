@@ -16,6 +16,7 @@ from tests.unit.policy.builders import (
     component,
     deployment_record,
     digest,
+    environment,
     planned,
     release,
     revision,
@@ -55,6 +56,18 @@ def test_a_config_release_can_only_change_values(
 ) -> None:
     names = [c.name for c in made.status.components]
     assert verdict(reasons.ARTIFACTS, entering(made, *known, plan=planned(*names, images=images))).reason == reason
+
+
+def test_a_release_without_images_can_get_new_values() -> None:
+    ran = deployment_record("uat", "payments-2.4.0").with_fields(images=())
+    s = entering(config(), release("2.4.0", passed=(ran,)), plan=planned(images=()))
+    assert verdict(reasons.ARTIFACTS, s).open
+
+
+def test_a_config_release_waits_for_its_base_also_where_local_images_are_allowed() -> None:
+    here = environment(entry={"images": {"local": [OTHER_IMAGE]}})
+    found = verdict(reasons.ARTIFACTS, entering(config(), release("2.4.0", passed=()), environment=here))
+    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_NOT_PASSED)
 
 
 def test_a_config_release_must_pass_all_environments() -> None:
