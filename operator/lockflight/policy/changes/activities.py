@@ -71,6 +71,11 @@ def activity_inputs(
     )
 
 
+def is_activity(s: PartialInput) -> bool:
+    """Whether the gates are asked about an activity. A promotion that names the change of one is still a promotion."""
+    return s.request.promotion is None and s.change is not None and s.change.spec.activity is not None
+
+
 def _placeholder_release(change: ChangeRequest, application: str) -> Release:
     """Return a release that only carries the application's name, because gates need one."""
     spec = ReleaseSpec.model_construct(application=application, version="0.0.0")

@@ -23,6 +23,7 @@ from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.on_train import Place, describe_stop, lift_command
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, describe_unknown_moves, trains
+from lockflight.policy.changes.activities import is_activity
 from lockflight.policy.common.commands import edit_environment_command, emergency_rollback_command
 from lockflight.policy.common.gate_steps import new_version, platform_repairs, wait_until
 from lockflight.policy.common.kubectl import edit_command, reject_command
@@ -89,7 +90,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
         message = f"calendar {calendar_key(calendar)} exempts hotfixes from trains: {route.authority}"
         return passed(message, retry_at=route.until)
     too_early = _lead_time(inputs, calendar, schedule, now) if route.needs_lead_time else None
-    if inputs.change is not None and inputs.change.spec.activity is not None:
+    if is_activity(inputs):
         return too_early or not_applicable("trains do not apply to activities")
     if inputs.removal:
         return too_early or not_applicable("trains do not apply to removals")

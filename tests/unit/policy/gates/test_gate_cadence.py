@@ -291,3 +291,10 @@ def test_the_gate_opens_exactly_at_the_announced_time(made: int, waits: int, to:
     assert now < found.retry_at
     assert judge(s, found.retry_at - SECOND).open is found.open
     assert judge(s, found.retry_at).open is not found.open or found.open
+
+
+def test_a_promotion_that_names_an_activity_still_waits_for_its_train() -> None:
+    work = {"kind": "Maintenance", "description": "Rebuild an index", "duration": "1h"}
+    activity = change(approvals=(), environments=["uat"], releaseRef=None, activity=work)
+    found = judge(scene(to="uat", changes=(activity,)), CANDIDATE - SECOND)
+    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.TRAIN_NOT_DUE)

@@ -12,6 +12,7 @@ from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window_of_target
 from lockflight.policy.calendar.boarding import assign_train, board_late
 from lockflight.policy.calendar.trains import trains
+from lockflight.policy.common.request import Request
 from lockflight.policy.promotions.gate_input import Destination
 from lockflight.policy.releases.routes.replacement import current_train, obstacle_to_replacing, with_place
 from tests.unit.policy.builders import (
@@ -361,7 +362,7 @@ def test_gate_cadence_opens_with_the_train_and_after_the_lead_time(now, given, r
 @pytest.mark.parametrize(
     ("spec", "given"),
     [
-        ({"activity": ACTIVITY}, {}),
+        ({"activity": ACTIVITY}, {"request": Request.ahead(release(), "production")}),
         ({"action": "Remove"}, {"promotion": promotion(action="Remove")}),
         ({}, {"environment": target("system-test", "SystemTest")}),
         ({}, {"calendar": calendar(sprint=None, cab={"minLeadTime": {"Normal": "72h"}})}),
