@@ -18,6 +18,7 @@ from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
 from lockflight.policy.calendar.windows import ChangeWindows, windows_for, zone_name
+from lockflight.policy.changes.activities import is_activity
 from lockflight.policy.changes.edit_steps import field_step, reschedule_step, until_edited
 from lockflight.policy.common.commands import edit_environment_command
 from lockflight.policy.common.gate_steps import edit_change, platform_repairs, raise_change, wait_until
@@ -84,8 +85,12 @@ def _schedule_ended(inputs: GateInput, change: ChangeRequest | None, now: dateti
 
 
 def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) -> Verdict:
-    """Check the schedule and the windows. Without a change, the windows for standard changes apply."""
-    kind = change.spec.type if change else ChangeType.STANDARD
+    """Check the schedule and the windows.
+
+    Without change control, promotions get the windows for standard changes, because anybody could claim another type.
+    """
+    has_type = inputs.effective.spec.change_control is not None or is_activity(inputs)
+    kind = change.spec.type if change and has_type else ChangeType.STANDARD
     name, schedule = (change.metadata.name, change.spec.schedule) if change else ("", None)
     calendar = inputs.objects.calendar
     windows = windows_for(calendar, kind, now) if calendar is not None else ChangeWindows((), None, None)

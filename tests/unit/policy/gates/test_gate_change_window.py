@@ -116,6 +116,17 @@ def test_a_window_can_be_required_without_change_control() -> None:
     assert verdict(reasons.CHANGE_WINDOW, world(environment=FIVE[3], changes=())).outcome is Outcome.NOT_APPLICABLE
 
 
+@pytest.mark.parametrize("spec", [{"schedule": SCHEDULE}, {}, {"type": "Emergency"}])
+@pytest.mark.parametrize(("now", "is_open"), [("01T13:00", True), ("01T20:30", False)])
+def test_without_change_control_a_change_gets_only_the_windows_for_standard_changes(
+    spec: dict[str, Any], now: str, is_open: bool
+) -> None:
+    uat = environment("uat", "UAT", entry={"requireWindow": True}, exit={"signOffs": [{"role": "business"}]})
+    windows = calendar(changeWindows=[MORNING, {**EVENING, "types": ["Normal", "Emergency"]}])
+    s = world(environment=uat, changes=(change(approvals=(), environments=["uat"], **spec),), calendar=windows)
+    assert verdict(reasons.CHANGE_WINDOW, s, at(now)).open is is_open
+
+
 @pytest.mark.parametrize("spec", [{"timeZone": "Europe/Atlantis"}, {"sprint": {"start": "2026-02-30"}}])
 def test_an_invalid_calendar_closes_all_windows(spec: dict[str, Any]) -> None:
     found = verdict(reasons.CHANGE_WINDOW, asked("Standard", MORNING, **spec))
