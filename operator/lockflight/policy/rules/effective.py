@@ -27,7 +27,6 @@ from lockflight.api.environment import (
     StandardControl,
 )
 from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, DriftRules
-from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.in_force import as_written
 from lockflight.api.routes import RouteRules
 from lockflight.policy.approvals.required import Refuse, merge_governance, merge_needs, merge_role_counts
@@ -35,7 +34,7 @@ from lockflight.policy.plans.model import merge_data_rules
 from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.promotions.analysis.rules import check_metric_rules, merge_checks, merge_watch
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.releases.evidence import merge_trust
+from lockflight.policy.releases.evidence import merge_trust, required_evidence
 from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_calendar
 from lockflight.policy.rules.environment_order import bypassed_environments
 from lockflight.policy.rules.tightening import (
@@ -205,7 +204,7 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, refuse: Refuse) ->
         watch=merge_watch(spec.watch, base.watch, refuse),
         target=spec.target or base.target,
         url=spec.url or base.url,
-        entry=_merge_entry(spec.entry, base.entry, refuse),
+        entry=_merge_entry(spec.entry, base.entry, required_evidence(base), refuse),
         calendar_ref=merge_calendar(spec, base),
         change_control=_merge_change_control(spec.change_control, base.change_control, refuse),
         exit=_merge_exit(spec.exit, base.exit, refuse),
@@ -256,14 +255,15 @@ def _merge_applications(
     return merged
 
 
-def _merge_entry(own: Entry | None, base: Entry | None, refuse: Refuse) -> Entry | None:
+def _merge_entry(own: Entry | None, base: Entry | None, required: Sequence[str], refuse: Refuse) -> Entry | None:
+    """Merge the rules for entering. ``required`` are the types of evidence that the baseline requires."""
     listed = (base and base.bought) or ()
     if own is not None and (others := [each.application for each in own.bought or () if each not in listed]):
         refuse("entry.bought", ", ".join(others), "absent: only a baseline says what is bought")
         own = own.with_fields(bought=None)
     if own is None or base is None:
         return own or base
-    _refuse_laxer_entry(own, base, refuse)
+    _refuse_laxer_entry(own, base, required, refuse)
     return Entry(
         signed=_merge_lists(base.signed or (), own.signed or ()) or None,
         trust=merge_trust(own.trust, base.trust, refuse),
@@ -282,16 +282,15 @@ def _merge_entry(own: Entry | None, base: Entry | None, refuse: Refuse) -> Entry
     )
 
 
-def _refuse_laxer_entry(own: Entry, base: Entry, refuse: Refuse) -> None:
+def _refuse_laxer_entry(own: Entry, base: Entry, required: Sequence[str], refuse: Refuse) -> None:
     check_branches(own, base, refuse)
     if base.tagged_only and own.tagged_only is False:
         refuse("entry.taggedOnly", "false", "true")
     if base.require_window and own.require_window is False:
         refuse("entry.requireWindow", "false", "true")
-    required, waivable = base.evidence or (), base.waivable or ()
+    waivable = base.waivable or ()
     for kind in own.waivable or ():
-        is_required = kind in required or (kind == PULL_REQUEST and base.reviews is not None)
-        if is_required and kind not in waivable:
+        if kind in required and kind not in waivable:
             refuse("entry.waivable", kind, ", ".join(waivable) or "nothing, as the baseline says")
 
 

@@ -121,6 +121,7 @@ def _scan(fail_on: str, max_age: str) -> dict[str, object]:
             "spec.helm.unknownFields",
         ),
         ("UAT", {"helm": {"noWaitFor": ["*/*"]}}, {"helm": {"noWaitFor": []}}, "spec.helm.noWaitFor"),
+        ("UAT", {"entry": {"waivable": ["pentest"]}}, {"entry": {"signed": ["pentest"]}}, "spec.entry.waivable"),
         ("UAT", {"require": "Any"}, {"require": "All"}, "spec.require is Any: must be All"),
         ("UAT", {"canary": {"role": "anybody"}}, {"canary": {"role": "sre"}}, "spec.canary.role"),
         ("UAT", {"canary": {"resumeWithin": "8h"}}, {"canary": {"resumeWithin": "1h"}}, "spec.canary.resumeWithin"),
