@@ -16,6 +16,17 @@ def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environme
     return of_tier[0] if len(of_tier) == 1 else min(of_tier, key=_age, default=None)
 
 
+def why_ignored(baseline: Environment, baselines: Iterable[Environment]) -> str | None:
+    """Why an Environment in the operator's namespace is not the baseline of its tier; None if it is."""
+    oldest = baseline_for_tier(baselines, baseline.spec.tier)
+    if oldest is None or oldest.metadata.name == baseline.metadata.name:
+        return None
+    return (
+        f"it has no effect, because {oldest.metadata.name} is the baseline of tier {baseline.spec.tier}: keep only one "
+        "of them"
+    )
+
+
 def _age(environment: Environment) -> tuple[str, str]:
     created = environment.metadata.creation_timestamp
     return (created.isoformat() if created else "", environment.metadata.name)

@@ -39,6 +39,7 @@ from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.values.pending import pending_condition
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.waves import removed_targets
+from lockflight.policy.rules.baselines import why_ignored
 from lockflight.policy.rules.effective import baseline_problems
 from lockflight.policy.rules.environment_order import environment_dependents
 from lockflight.policy.rules.tightening import hold_in_force
@@ -154,9 +155,11 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     unknown = missing_calendar(deps, environment, effective)
     clusters = (problem_with_cluster(deps, each) for each in environment.by_cluster())
     missing = [each.message for each in clusters if each is not None and each.reason == reasons.CLUSTER_MISSING]
-    problems = (
-        baseline_problems(environment.spec) if root else (*effective.problems, *filter(None, [unknown, *missing]))
-    )
+    stage = tuple(deps.store.list(Environment, stack))
+    if root:
+        problems = (*filter(None, [why_ignored(environment, stage)]), *baseline_problems(environment.spec))
+    else:
+        problems = (*effective.problems, *filter(None, [unknown, *missing]))
     queries = await metrics_condition(deps, environment, effective)
     if queries is not None and queries.status == "False":
         problems = (*problems, queries.message)
@@ -184,7 +187,6 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     break_glass = break_glass_condition(deps, environment, environment.status.conditions)
     held_up = upstream_withdrawn_condition(deps, environment, effective, rows)
     trail = trail_condition(deps, environment, environment.status.conditions, records.problems.values())
-    stage = tuple(deps.store.list(Environment, stack))
     needs = (
         ()
         if root

@@ -96,6 +96,11 @@ READY = {
     "a retired one": (local(retired=True), (), ("True", "Retired")),
     "a baseline": (environment(namespace=ROOT), (), ("True", "Baseline")),
     "a baseline with a field that nobody inherits": (local(ROOT, retired=True), (), ("False", "EnvironmentInvalid")),
+    "a second baseline of a tier": (
+        local(ROOT, **HOLD),
+        [environment("first", "Local", ROOT)],
+        ("False", "EnvironmentInvalid"),
+    ),
     "a held baseline": (local(ROOT, **HOLD), (), ("False", "Held")),
     "one that promotes from a missing one": (
         environment(promotesFrom=["missing"]),

@@ -43,7 +43,7 @@ from lockflight.policy.calendar.windows import (
 from lockflight.policy.changes.standard import valid_until
 from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.releases.evidence import comes_from_git_server
-from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.baselines import why_ignored
 from lockflight.policy.rules.effective import baseline_problems, normal_change_approvals
 from lockflight.policy.rules.expiry import rule_ends
 
@@ -103,10 +103,8 @@ def _of_rule(process: Process, rule: Rule) -> Iterator[RuleConflict]:
             yield RuleConflict(name, str(error))
     if isinstance(rule, Environment) and rule.metadata.namespace == process.root:
         yield from (RuleConflict(name, problem) for problem in baseline_problems(rule.spec))
-        oldest = baseline_for_tier(process.baselines, rule.spec.tier)
-        if oldest is not None and oldest is not rule:
-            baseline = f"{oldest.metadata.name} is the baseline of tier {rule.spec.tier}"
-            yield RuleConflict(name, f"it has no effect, because {baseline}: keep only one of them")
+        if ignored := why_ignored(rule, process.baselines):
+            yield RuleConflict(name, ignored)
 
 
 def _missing_holidays(calendar: ReleaseCalendar, now: datetime) -> str | None:
