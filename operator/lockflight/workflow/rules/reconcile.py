@@ -374,7 +374,8 @@ def _sprints_trains_and_meeting(
     """The status, when it changes, and a message about the next cut-off. Raises InvalidTime."""
     calendar_trains, meeting = trains_of(calendar), next_meeting(calendar, now)
     status = ReleaseCalendarStatus(
-        next_meeting=MeetingStatus(name=meeting.name, at=meeting.at, submit_by=meeting.submit_by) if meeting else None
+        next_meeting=MeetingStatus(name=meeting.name, at=meeting.at, submit_by=meeting.submit_by) if meeting else None,
+        past_trains=past_trains(calendar, now),
     )
     if not calendar_trains:
         return status, meeting.at if meeting else None, "no release trains: releases may start in any change window"
@@ -397,7 +398,6 @@ def _sprints_trains_and_meeting(
         train=boarding.name,
         cut_off=boarding.cut_off,
         trains=tuple(map(train_status, state.upcoming)),
-        past_trains=past_trains(calendar, now),
     )
     departures = [train.production for train in state.upcoming if train.production > now]
     times = [state.changes_at, *departures[:1], *([meeting.at] if meeting else [])]

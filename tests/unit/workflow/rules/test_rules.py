@@ -404,6 +404,14 @@ async def test_an_invalid_calendar_has_no_trains_but_keeps_those_of_the_past():
     assert status.past_trains == before.past_trains != ()
 
 
+async def test_a_calendar_that_gives_up_its_trains_keeps_those_of_the_past():
+    deps = holding(now=NOW + timedelta(days=30))
+    before, _ = await reconciled(deps, calendar())
+    status, _ = await edit(deps, calendar(), sprint=None)
+    assert status.trains == ()
+    assert status.past_trains == before.past_trains != ()
+
+
 @pytest.mark.parametrize(
     ("spec", "generation"),
     [
