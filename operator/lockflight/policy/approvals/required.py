@@ -4,7 +4,7 @@
 who approves edits of rules.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -19,6 +19,7 @@ from lockflight.api.in_force import as_approved
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.approvals.separation_of_duties import same_person
+from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 
 
@@ -152,8 +153,6 @@ def assign_roles(by_role: Mapping[str, Sequence[str]], needs: Sequence[RoleCount
 
 RuleObject = Environment | FreezeWindow | ReleaseCalendar | ChangeSystem
 """Objects whose edits require approval under governance. StandardChanges have their own approvals."""
-
-Refuse = Callable[[str, object, str], None]
 
 
 def merge_governance(own: Governance | None, base: Governance | None, refuse: Refuse) -> Governance | None:

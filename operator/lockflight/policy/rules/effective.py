@@ -29,8 +29,8 @@ from lockflight.api.environment import (
 from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, DriftRules
 from lockflight.api.in_force import as_written
 from lockflight.api.routes import RouteRules
-from lockflight.policy.approvals.required import Refuse, merge_governance, merge_needs, merge_role_counts
-from lockflight.policy.plans.model import merge_data_rules
+from lockflight.policy.approvals.required import merge_governance, merge_needs, merge_role_counts
+from lockflight.policy.plans.model import Refuse, merge_data_rules
 from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.promotions.analysis.rules import check_metric_rules, merge_checks, merge_watch
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment

@@ -17,7 +17,8 @@ from lockflight.api.environment_rules import DriftMode, DriftRules, EmergencyCon
 from lockflight.api.profiles import PodAdditions
 from lockflight.api.release import Release
 from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES, Reviews
-from lockflight.policy.approvals.required import Refuse, merge_needs, merge_role_counts
+from lockflight.policy.approvals.required import merge_needs, merge_role_counts
+from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.supply_chain.git import is_among_repositories, is_covered, listed_branches
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY

@@ -3,7 +3,7 @@
 Rules with a query are in three places: ``exit.verification``, ``soakMetrics``, and ``watch.metrics``.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final
 
@@ -11,10 +11,10 @@ from lockflight.api import reasons
 from lockflight.api.analysis import MAX_ANALYSES, MetricCheck, MetricRule, MetricsVerification, Watch
 from lockflight.api.common import find, parse_duration
 from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.analysis.measuring import initial_delay, margin_before_range, time_to_measure
 from lockflight.policy.promotions.analysis.reach import has_long_range, reach_of
 
-Refuse = Callable[[str, object, str], None]
 Checks = tuple[MetricCheck, ...]
 
 SHORTEN_RANGE: Final = (
