@@ -312,7 +312,7 @@ def _merge_change_control(
         return own or base
     attempts = at_most("changeControl.attempts", own.attempts, base.attempts, refuse)
     standard = _merge_standard(own.standard, base.standard, refuse)
-    emergency = merge_emergency_control(own.emergency, base.emergency, refuse)
+    emergency = merge_emergency_control(own.emergency, base, refuse)
     if own.independence is Independence.PERSON and base.independence is Independence.FUNCTION:
         refuse("changeControl.independence", own.independence, "Function, as the baseline says")
     if base.relays and not set(own.relays) <= set(base.relays):

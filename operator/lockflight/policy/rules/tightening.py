@@ -175,9 +175,10 @@ def emergency_terms(control: ChangeControl | None) -> EmergencyTerms | None:
 
 
 def merge_emergency_control(
-    own: EmergencyControl | None, base: EmergencyControl | None, refuse: Refuse
+    own: EmergencyControl | None, baseline: ChangeControl, refuse: Refuse
 ) -> EmergencyControl | None:
     """Merge an environment's emergency rules with its baseline's. Calls ``refuse`` for anything less strict."""
+    base = baseline.emergency
     if own is None:
         return base
     if base is None:
@@ -191,7 +192,9 @@ def merge_emergency_control(
         severities=severities,
         bypass=bypass,
         order_down_to=down_to if Bypass.ORDER in bypass else None,
-        ratify=_merge_ratification(own.ratify, base.ratify, refuse),
+        ratify=_merge_ratification(
+            own.ratify, base.ratify, baseline.normal.approvals if baseline.normal else (), refuse
+        ),
         review_within=_merge_period(
             f"{_EMERGENCY_FIELD}.reviewWithin", own.review_within, base.review_within, DEFAULT_REVIEW_WITHIN, refuse
         ),
@@ -223,10 +226,12 @@ def _merge_lowest_tier(own: Tier | None, base: Tier | None, refuse: Refuse) -> T
     return own
 
 
-def _merge_ratification(own: Ratify | None, base: Ratify | None, refuse: Refuse) -> Ratify | None:
+def _merge_ratification(own: Ratify | None, base: Ratify | None, board: Sequence[RoleCount], refuse: Refuse) -> Ratify:
+    """``board`` approves the baseline's normal changes, and so ratifies if the baseline names nobody else."""
     own, base = own or Ratify(), base or Ratify()
     field = f"{_EMERGENCY_FIELD}.ratify"
-    approvals = merge_needs(f"{field}.approvals", own.approvals or (), base.approvals or (), refuse)
+    required = base.approvals or (board if own.approvals else ())
+    approvals = merge_needs(f"{field}.approvals", own.approvals or (), required, refuse)
     within = _merge_period(f"{field}.within", own.within, base.within, DEFAULT_RATIFY_WITHIN, refuse)
     return Ratify(approvals=approvals or None, within=within)
 

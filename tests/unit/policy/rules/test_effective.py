@@ -11,6 +11,7 @@ from lockflight.api.common import Tier, parse_duration
 from lockflight.api.environment import Environment, ImagePolicy
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.effective import TIER_DEFAULTS, baseline_problems, merge_baseline
+from lockflight.policy.rules.tightening import emergency_terms
 from lockflight.policy.rules.upstream_environments import upstream_environments
 from tests.unit.policy.builders import FIVE, ROOT, environment
 
@@ -310,6 +311,13 @@ def test_a_stack_can_only_tighten_the_rules_for_emergencies(given: dict[str, Any
     found = of(where, baseline("Production", changeControl={**CAB, "emergency": RULE}))
     assert len(found.problems) == bool(problem)
     assert problem in "".join(found.problems)
+
+
+def test_a_stack_adds_its_ratifiers_to_those_that_the_baseline_has_by_default() -> None:
+    emergency = {"approvals": [{"role": "ecab"}]}
+    where = bare("Production", changeControl={"emergency": emergency | {"ratify": {"approvals": [{"role": "lead"}]}}})
+    found = of(where, baseline("Production", changeControl={**CAB, "emergency": emergency}))
+    assert {each.role for each in emergency_terms(found.spec.change_control).ratify} == {"cab", "lead"}
 
 
 def test_a_stack_cannot_allow_emergencies_if_its_baseline_does_not() -> None:
