@@ -372,3 +372,12 @@ async def test_the_next_process_records_the_end_of_a_bulk_change(fake: FakeWorld
     await fake.cluster.remove("AuditRecord", ROOT, last.name, last.uid)
     await fake.restart()
     assert [(record.spec.action, record.spec.key) for record in recorded()] == complete
+
+
+async def test_a_bulk_change_in_a_stack_learns_nothing_about_another_stack(fake: FakeWorld) -> None:
+    stack(fake, "ledger", author="lea")
+    raised(fake, "ledger", place="payments")
+    await fake.settle()
+    status = whole(fake, "payments")
+    assert "must be created in lockflight-system" in status["waitsFor"]
+    assert [name for name in ("plans", "covers", "risk", "requiredApprovals") if status.get(name)] == []

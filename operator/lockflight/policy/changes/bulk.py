@@ -42,6 +42,11 @@ def bulk_targets(change: ChangeRequest) -> tuple[BulkTarget, ...]:
     )
 
 
+def is_misplaced(change: ChangeRequest, root: str) -> bool:
+    """Whether it is a bulk change in a stack, which may neither approve for other stacks nor learn about them."""
+    return change.spec.releases is not None and change.metadata.namespace != root
+
+
 def with_all_targets(change: ChangeRequest) -> ChangeRequest:
     """Return a bulk change with one environment for each of its targets; other changes as they are."""
     if change.spec.releases is None:

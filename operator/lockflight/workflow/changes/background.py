@@ -38,6 +38,7 @@ from lockflight.policy.changes.background.surroundings import (
     train_holds,
 )
 from lockflight.policy.changes.bound_rules import BoundSettings, bound_settings, open_targets
+from lockflight.policy.changes.bulk import is_misplaced
 from lockflight.policy.changes.former_terms import with_former_terms
 from lockflight.policy.changes.revisions import with_former_covers, with_revisions
 from lockflight.policy.changes.status import with_unseen_crashes
@@ -54,9 +55,7 @@ from lockflight.workflow.runtime.keys import Index
 
 async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
     """Return ``status``, the change's next status, with its history. An outage of the archive is only noted in it."""
-    is_misplaced = change.spec.releases and change.metadata.namespace != deps.options.root_namespace
-    if is_misplaced or change.spec.unauthorized is not None:
-        # A bulk change in a stack must not learn about other stacks.
+    if is_misplaced(change, deps.options.root_namespace) or change.spec.unauthorized is not None:
         return status
     planned = change.with_fields(status=status)
     releases = [release for name in releases_of(change) if (release := deps.store.get(Release, *name))]

@@ -14,6 +14,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.rights import Rights
 from lockflight.policy.calendar.freeze_overrides import freezes_to_override
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.bulk import BulkTarget
@@ -69,20 +70,15 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
 async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     """Read everything that ``decide_change`` needs, from all stacks of the change. Raises PortError."""
     root, bulk_change = deps.options.root_namespace, bulk.with_all_targets(change)
+    if bulk.is_misplaced(change, root):
+        return _without_effect(bulk_change, root)
     targets = tuple(_find_objects(deps, target) for target in bulk.bulk_targets(change))
     effective = {row.target.name: row.effective for row in targets if row.effective is not None}
     releases = {row.release.metadata.uid: row.release for row in targets if row.release is not None}
     everybody = bulk.combined_release(change, releases.values())
 
     assessed = await _assess_targets(deps, bulk_change, targets)
-    planned, problems = await with_plans(
-        deps,
-        bulk_change,
-        everybody,
-        assessed,
-        effective,
-        (*_wrong_namespace(change, root), *_missing_releases(targets)),
-    )
+    planned, problems = await with_plans(deps, bulk_change, everybody, assessed, effective, _missing_releases(targets))
     planned = await with_undone_fixes(deps, planned)
     planned = with_later_rollbacks(deps, planned, {each.target.name: each.release for each in targets})
     stacks = dict.fromkeys(row.target.stack for row in targets)
@@ -125,11 +121,20 @@ def _conflicts(deps: Deps, change: ChangeRequest, stack: str) -> Iterator[Confli
         yield conflict.with_fields(environment=bulk.qualified_name(stack, conflict.environment))
 
 
-def _wrong_namespace(change: ChangeRequest, root: str) -> tuple[str, ...]:
-    """Return a problem unless the change is in the root namespace: no stack may approve for the others."""
-    if change.metadata.namespace == root:
-        return ()
-    return (f"a bulk change must be created in {root}, where it is approved for all stacks: this one has no effect",)
+def _without_effect(change: ChangeRequest, root: str) -> ChangeInputs:
+    """Return the inputs of a misplaced bulk change, for which nothing is read. Plans that it has stored are dropped."""
+    problem = f"a bulk change must be created in {root}, where it is approved for all stacks: this one has no effect"
+    status = change.status.with_fields(
+        plans=(), plan_digest=None, covers=(), scans=None, custody=None, conflicts=(), replaced_failures=()
+    )
+    return ChangeInputs(
+        change=change.with_fields(status=status),
+        release=None,
+        environments={},
+        promotions=(),
+        problems=(problem,),
+        rights=Rights(),
+    )
 
 
 def _missing_releases(targets: Iterable[_BulkTargetObjects]) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.policy.changes.account.consequences import Order, consequences_for_approvers, hold_of, left_running
 from lockflight.policy.changes.background.collecting import releases_of
-from lockflight.policy.changes.bulk import part_for_stack
+from lockflight.policy.changes.bulk import is_misplaced, part_for_stack
 from lockflight.policy.releases.versions import version_order
 from lockflight.workflow.changes.surroundings import StoredSurroundings
 from lockflight.workflow.runtime.context import ReadContext
@@ -24,8 +24,7 @@ _HOLDS: Final = (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD)
 
 def with_consequences(context: ReadContext, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
     """Return ``status``, the change's next status, with its consequences. An ended change has none."""
-    is_misplaced = change.spec.releases and change.metadata.namespace != context.options.root_namespace
-    if is_misplaced or change.spec.unauthorized is not None or status.has_ended:
+    if is_misplaced(change, context.options.root_namespace) or change.spec.unauthorized is not None or status.has_ended:
         return status.with_fields(consequences=None)
     planned = change.with_fields(status=status)
     found = _of_activity(context, planned) if change.spec.activity is not None else _of_releases(context, planned)

@@ -33,7 +33,7 @@ from lockflight.workflow.runtime.keys import Index
 async def with_undone_fixes(deps: Deps, change: ChangeRequest) -> ChangeRequest:
     """Add ``status.undoes`` to a change that has its current plans. It is kept after a deployment. Raises PortError."""
     meta, spec, status = change.metadata, change.spec, change.status
-    if spec.removes or (spec.releases and meta.namespace != deps.options.root_namespace):
+    if spec.removes:
         return change
     # A bulk change names its environments as STACK/ENVIRONMENT by now.
     environments = tuple(dict.fromkeys(name.rpartition("/")[2] for name in spec.environments))
