@@ -124,3 +124,26 @@ async def test_fields_are_compared_once_for_each_plan(fake: FakeWorld) -> None:
 async def test_approved_fields_stay_visible_after_the_deployment(fake: FakeWorld) -> None:
     await running(fake)
     assert (await plan(fake, "chg-1"))["changes"] == [{"object": "Deployment payments-app", "how": "Added"}]
+
+
+async def test_a_former_secret_number_is_masked(fake: FakeWorld) -> None:
+    def with_merchant(job: HelmJob) -> Rendered:
+        data = {"terminal": str(job.values["terminal"])}
+        config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": data}
+        return Rendered((*rendering(job).objects, config))
+
+    fake.helm._render = with_merchant
+    fake.cluster.configs["Secret", fake.stack, "db", "values.yaml"] = b"terminal: 48151623"
+    await fake.environment("production", {**PRODUCTION, "valuesFrom": [{"kind": "Secret", "name": "db"}]})
+    await fake.change("chg-1", await fake.release("1.0.0"))
+    promotion = await fake.promote("payments-1.0.0", "production")
+    await fake.settle()
+    await fake.approve("chg-1")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+
+    fake.cluster.configs["Secret", fake.stack, "db", "values.yaml"] = b"terminal: 27182818"
+    await fake.change("chg-2", await fake.release("1.1.0"), "HelmRollback")
+    await fake.settle()
+    row = next(row for row in (await plan(fake, "chg-2"))["changes"] if row["object"] == "ConfigMap app")
+    assert "48151623" not in row["old"]

@@ -794,7 +794,12 @@ def _values_of_releases(deps: Deps, release: Release) -> Iterator[str]:
 
 
 def _strings_in(values: Mapping[str, Any] | None) -> Iterator[str]:
-    yield from (value for value in fields_of(values or {}).values() if isinstance(value, str))
+    """Yield the strings among the values, and as text the numbers that are long enough to be a secret."""
+    for value in fields_of(values or {}).values():
+        if isinstance(value, str):
+            yield value
+        elif type(value) in (int, float) and not _HARMLESS.fullmatch(str(value)):
+            yield str(value)
 
 
 # Activities: changes that are carried out by people or other tools, without a release.
