@@ -163,3 +163,47 @@ async def test_access_is_not_granted_without_an_audit_record(fake: FakeWorld) ->
     fake.cluster.refused["create", "AuditRecord"] = UnreachableError("no answer")
     await let_in(fake)
     assert bindings(fake) == {}
+
+
+@pytest.mark.parametrize("groups", [["ecab"], ["ecab", "firefighters"]], ids=["granted", "refused"])
+async def test_the_end_of_a_hold_gives_no_access_after_the_deployment(fake: FakeWorld, groups: list[str]) -> None:
+    promotion = await fake.promote("payments-1.0.0", "production")
+    await fake.approve("chg-77", "erin", role="ecab", groups=groups)
+    await fake.advance(minutes=1)
+    assert (await fake.phase(promotion), bindings(fake)) == ("Succeeded", {} if "firefighters" in groups else LET_IN)
+
+    for hold in ({"reason": "wait"}, None):
+        await fake.edit("ChangeRequest", "chg-77", hold=hold)
+        await fake.advance(minutes=1)
+        assert bindings(fake) == {}
+    await fake.approve("chg-77", "alice")
+    await fake.advance(minutes=1)
+    assert bindings(fake) == {}
+
+
+async def outage(fake: FakeWorld) -> None:
+    """For a few minutes, the change cannot be planned."""
+    fake.charts.down = True
+    fake.charts.forget_pulled()
+    await fake.restart()
+    assert (await fake.status("ChangeRequest", "chg-77"))["phase"] == "Assess"
+    fake.charts.down = False
+    await fake.advance(minutes=10)
+    assert (await fake.status("ChangeRequest", "chg-77"))["phase"] == "Scheduled"
+
+
+async def test_an_outage_does_not_start_expired_access_again(fake: FakeWorld) -> None:
+    await let_in(fake)
+    await fake.advance(hours=3)
+    await outage(fake)
+    assert bindings(fake) == {}
+
+
+async def test_access_that_resumes_keeps_its_end_and_is_recorded_again(fake: FakeWorld) -> None:
+    await let_in(fake)
+    await fake.advance(hours=1)
+    await outage(fake)
+    assert bindings(fake) == LET_IN
+    await fake.advance(minutes=50)
+    period = [AuditAction.ACCESS_GRANTED, AuditAction.ACCESS_ENDED]
+    assert (bindings(fake), [each.spec.action for each in fake.records(*period)]) == ({}, period * 2)

@@ -29,7 +29,7 @@ from lockflight.policy.changes.activities import activity_in_progress
 from lockflight.policy.changes.covered_rollback import back_out_until, has_anything_to_cover, uses_with_setbacks
 from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency_debts import next_due_date, overdue_debts
-from lockflight.policy.changes.outcome import outcome_of_uses
+from lockflight.policy.changes.outcome import outcome_of_uses, remaining_environments
 from lockflight.policy.changes.risk import security_impact_advice
 from lockflight.policy.changes.rollback_strategies import (
     ImpossibleStrategy,
@@ -320,7 +320,7 @@ def _used(change: ChangeRequest, facts: Circumstances) -> ChangeState:
     count, promotions, now = facts.count, facts.promotions, facts.now
     uses = uses_with_setbacks(change, promotions)
     until = back_out_until(change, {use.promotion_uid for use in uses if use.rollback})
-    remaining = _remaining(change)
+    remaining = remaining_environments(change)
     is_over = change.debts_only is not None or (until is not None and now >= until)
     # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
     has_expired = count.expired and change.spec.type is not ChangeType.STANDARD
@@ -351,19 +351,15 @@ def _used(change: ChangeRequest, facts: Circumstances) -> ChangeState:
 
 def awaits_only_review(change: ChangeRequest, promotions: Sequence[Promotion]) -> bool:
     """Whether the change has succeeded everywhere, and none of its ``promotions`` keeps it in phase Implement."""
-    return bool(change.status.used_by) and not _remaining(change) and not any(map(_delays_review, promotions))
-
-
-def _remaining(change: ChangeRequest) -> list[str]:
-    """Return the environments in which the change has not succeeded yet."""
-    finished = {use.environment for use in change.status.used_by if use.finished}
-    return [name for name in change.spec.environments if name not in finished]
+    return (
+        bool(change.status.used_by) and not remaining_environments(change) and not any(map(_delays_review, promotions))
+    )
 
 
 def needs_no_review(change: ChangeRequest, uses: Sequence[Use]) -> bool:
     """Whether this is a standard change that has succeeded. It closes by itself once it covers no rollback."""
     had_setbacks = any((*_setbacks(uses), *_doubts(change, uses)))
-    return change.spec.type is ChangeType.STANDARD and not _remaining(change) and not had_setbacks
+    return change.spec.type is ChangeType.STANDARD and not remaining_environments(change) and not had_setbacks
 
 
 def _delays_review(promotion: Promotion) -> bool:
@@ -375,7 +371,11 @@ def _delays_review(promotion: Promotion) -> bool:
 def _in_implementation(
     change: ChangeRequest, facts: Circumstances, until: datetime | None, *, continues: bool
 ) -> ChangeState:
-    count, now, remaining = facts.count, facts.now, _describe_remaining(_remaining(change), facts.promotions)
+    count, now, remaining = (
+        facts.count,
+        facts.now,
+        _describe_remaining(remaining_environments(change), facts.promotions),
+    )
     message = "in implementation"
     if remaining:
         prefix = f"on hold ({change.spec.hold.reason}); " if change.spec.hold and continues else ""

@@ -12,8 +12,13 @@ def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
     uses = change.status.used_by
     if not uses or change.spec.unauthorized is not None:
         return ReviewOutcome.SUCCESSFUL
-    finished = {use.environment for use in uses if use.finished}
-    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
+    return outcome_of_uses(uses, is_complete=not remaining_environments(with_all_targets(change)))
+
+
+def remaining_environments(change: ChangeRequest) -> list[str]:
+    """Return the environments in which the change has not succeeded yet."""
+    finished = {use.environment for use in change.status.used_by if use.finished}
+    return [name for name in change.spec.environments if name not in finished]
 
 
 def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:

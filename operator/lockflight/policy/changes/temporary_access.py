@@ -9,6 +9,7 @@ from lockflight.api.common import ChangeType, find, parse_duration
 from lockflight.api.environment_rules import AccessLevel, TemporaryAccess
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.separation_of_duties import is_among, same_person
+from lockflight.policy.changes.outcome import remaining_environments
 from lockflight.policy.targets.access.grants import Grant, rbac_subject
 from lockflight.policy.targets.access.rbac import RbacSubject
 
@@ -53,11 +54,26 @@ def _periods(change: ChangeRequest, environment: str) -> Iterator[tuple[Temporar
         return
     if phase is None or phase.ended or phase is ChangePhase.ON_HOLD or spec.hold is not None:
         return
-    begin = max(filter(None, (approved.last_transition_time, spec.schedule.start if spec.schedule else None)))
+    if _was_edited_since_its_use(change):
+        return
+    # The condition also turns true again after an outage has kept the change from being planned.
+    decided = (each.at for each in change.status.observed if each.at <= approved.last_transition_time)
+    approved_at = max(decided, default=approved.last_transition_time)
+    begin = max(approved_at, spec.schedule.start) if spec.schedule else approved_at
     for entry in spec.access:
         if entry.environment == environment:
             until = begin + parse_duration(entry.duration)
             yield entry, begin, min(until, spec.schedule.end) if spec.schedule else until
+
+
+def _was_edited_since_its_use(change: ChangeRequest) -> bool:
+    """Whether it is carried out, and so stays approved, although its approvals are for an earlier generation."""
+    status = change.status
+    if not status.used_by or remaining_environments(change):
+        return False
+    roles = {need.role for need in status.roles_required or ()}
+    counted = (status.approvals[index] for use in status.used_by for index in status.approvals_of(use, roles))
+    return all(each.generation != change.metadata.generation for each in counted)
 
 
 def refused_subjects(change: ChangeRequest, persons: Persons) -> Mapping[RbacSubject, str]:

@@ -199,6 +199,7 @@ async def test_temporary_access_is_recorded_once(objects: Any, change: str, reco
     binding = {"metadata": {"name": grant.name, "annotations": notes}, "subjects": list(map(subject, reversed(others)))}
     for _ in range(2):
         await ladder.record_access_granted(site.deps, b.STACK, "production", TARGET, grant)
+    for _ in range(2):
         await ladder.record_access_ended(site.deps, b.STACK, "production", TARGET, binding)
     sealed = [each.spec for each in site.cluster.records()]
     assert [(each.action.removeprefix("Access"), each.subject.name) for each in sealed] == records

@@ -90,6 +90,10 @@ def next_access_change(deps: Deps, stack: str, environment: str) -> datetime | N
     )
 
 
+_RESUMED: Final = "+"
+"""Added to the key of the records each time that access resumes with the same end."""
+
+
 async def record_access_granted(deps: Deps, stack: str, environment: str, namespace: str, grant: Grant) -> None:
     """Record in the audit trail that temporary access begins. Raises PortError.
 
@@ -102,8 +106,10 @@ async def record_access_granted(deps: Deps, stack: str, environment: str, namesp
     facts = Access(
         environment=environment, namespace=namespace, level=grant.level.value, subjects=subjects, until=until
     ).dump()
-    key = f"{namespace}/{grant.name}/{until}"
-    await deps.audit.seal(stack, AuditEntry(AuditAction.ACCESS_GRANTED, audit_subject(change), key=key, facts=facts))
+    subject, key = audit_subject(change), f"{namespace}/{grant.name}/{until}"
+    while await deps.audit.sealed(stack, subject.uid, AuditAction.ACCESS_ENDED, key):
+        key += _RESUMED
+    await deps.audit.seal(stack, AuditEntry(AuditAction.ACCESS_GRANTED, subject, key=key, facts=facts))
 
 
 async def record_access_ended(
@@ -121,10 +127,10 @@ async def record_access_ended(
     until = notes.get(ACCESS_UNTIL_ANNOTATION, "")
     subjects = tuple(sorted(map(str, binding_subjects(binding))))
     facts = Access(environment=environment, namespace=namespace, change=name, subjects=subjects, until=until).dump()
-    key = f"{namespace}/{meta.get('name')}/{until}"
-    await deps.audit.seal(
-        stack, AuditEntry(AuditAction.ACCESS_ENDED, audit_subject(changed_object), key=key, facts=facts)
-    )
+    subject, key = audit_subject(changed_object), f"{namespace}/{meta.get('name')}/{until}"
+    while await deps.audit.sealed(stack, subject.uid, AuditAction.ACCESS_GRANTED, key + _RESUMED):
+        key += _RESUMED
+    await deps.audit.seal(stack, AuditEntry(AuditAction.ACCESS_ENDED, subject, key=key, facts=facts))
 
 
 def changes_with_access(deps: Deps, stack: str, environment: str) -> tuple[ChangeRequest, ...]:
