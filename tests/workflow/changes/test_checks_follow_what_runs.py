@@ -374,3 +374,21 @@ async def test_a_change_is_only_a_success_once_the_replacement_is_reverted(world
         await world.review("patch", outcome="Successful")
     await world.minutes(1)
     assert (await world.status("ChangeRequest", "patch"))["outcome"] == outcome
+
+
+async def test_a_change_is_no_success_if_the_next_release_follows_its_replacement(world):
+    await standard_change(world)
+    await helm_upgrade(world)
+    await world.advance(hours=1)
+    await compare_targets(world.process.deps)
+    (drift,) = (await world.status("Environment", "production"))["drift"]
+    accepted = [{"environment": "production", "drift": drift["digest"]}]
+    await world.change("fix", await world.release("1.0.2"), "Manual", acceptDrift=accepted)
+    promotion = await world.promote("payments-1.0.2", "production")
+    await world.settle()
+    await world.approve("fix")
+    await world.minutes(1)
+    assert await world.phase(promotion) == "Succeeded", await world.succeeded_message(promotion)
+    await compare_targets(world.process.deps)
+    await world.advance(days=2)
+    assert (await closing_message(world)).startswith("somebody has replaced it in production without a promotion")

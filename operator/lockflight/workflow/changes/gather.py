@@ -231,11 +231,21 @@ def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[st
 
 
 def _with_replacement(deps: Deps, use: Use, release: Release | None) -> Use:
-    """Note in the use whether somebody has replaced its release by hand. Reverting that drift clears the note."""
+    """Note in the use whether somebody has replaced its release by hand. Only the release's return clears the note."""
     name = use.environment.rpartition("/")[2]
     environment = deps.store.get(Environment, release.metadata.namespace, name) if release is not None else None
-    is_replaced = environment is not None and is_replaced_by_hand(environment, use.promotion_uid)
-    return use.with_fields(replaced_by_hand=is_replaced or None)
+    if release is None or environment is None:
+        return use
+    if is_replaced_by_hand(environment, use.promotion_uid):
+        return use.with_fields(replaced_by_hand=True)
+    if not use.replaced_by_hand:
+        return use
+    # The drift also ends with the deployment of another release.
+    meta, application = release.metadata, release.spec.application
+    executing = deps.store.by_index(Promotion, Index.EXECUTING_IN, meta.namespace, name)
+    is_shown = any(each.release == meta.name for each in environment.targets_of(application))
+    is_back = is_shown and all(each.application != application for each in executing)
+    return use.with_fields(replaced_by_hand=None) if is_back else use
 
 
 def _was_rejected(change: ChangeRequest) -> bool:
