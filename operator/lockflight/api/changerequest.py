@@ -905,6 +905,11 @@ class ChangeRequestStatus(Schema):
         """Whether no promotion can start under the change anymore."""
         return self.phase is not None and self.phase.ended
 
+    @property
+    def is_over(self) -> bool:
+        """Whether the change has ended, or is in Review, where it only covers its rollback."""
+        return self.has_ended or self.phase is ChangePhase.REVIEW
+
 
 class ChangeRequest(Restorable):
     """Permission to change an environment: standard, normal or emergency."""

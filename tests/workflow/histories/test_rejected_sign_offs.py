@@ -292,6 +292,15 @@ async def test_an_emergency_that_is_canceled_has_outvoted_nothing(company):
     assert await company.gate(promotion, "Order") == "RejectionStands"
 
 
+async def test_naming_a_canceled_emergency_does_not_get_a_promotion_past_it(company):
+    await rejected(company)
+    await company.emergency("inc", RELEASE, "HelmRollback")
+    await company.run("jo", "change cancel inc --reason Over")
+    await company.promote(RELEASE, "uat", name=SECOND, changeRequestRef={"name": "inc"})
+    await company.settle()
+    assert (await company.phase(SECOND), await company.gate(SECOND, "Order")) == ("Waiting", "RejectionStands")
+
+
 async def test_an_emergency_goes_live_with_any_new_sign_off_and_the_release_then_stays_as_it_is(company):
     await signed_off_for_an_emergency(company)
     await company.promote(RELEASE, "production")

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.promotion import OPEN_OUTCOMES, Action, Outcome, Promotion
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -17,8 +17,11 @@ from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
 
 def has_emergency_ahead(s: PartialInput) -> bool:
     """Return whether the release has an emergency change that has yet to be carried out, here or further on."""
-    changes = (*s.objects.changes, *s.objects.route_changes)
-    return any(each.is_emergency and each.status.phase is not ChangePhase.REVIEW for each in changes)
+    # Where no change is required, no gate checks the one that the promotion names.
+    named = (each for each in s.objects.changes if s.rollback or each.spec.release == s.request.release)
+    return any(
+        each.is_emergency and each.is_open and not each.status.is_over for each in (*named, *s.objects.route_changes)
+    )
 
 
 def serves_emergency(s: PartialInput) -> bool:
