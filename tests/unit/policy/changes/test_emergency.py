@@ -326,7 +326,9 @@ def test_an_emergency_is_denied_where_normal_changes_are_not_accepted() -> None:
 def test_access_ends_when_the_emergency_ends_or_is_held(state: dict[str, Any], granted: bool) -> None:
     subjects = [{"kind": "Group", "name": "on-call"}]
     made = emergency(
-        access=[{"environment": "production", "level": "View", "subjects": subjects, "duration": "1h"}], **state
+        access=[{"environment": "production", "level": "View", "subjects": subjects, "duration": "1h"}],
+        seen=NOW,
+        **state,
     )
     approved = condition(reasons.APPROVED, True, "Approved", "", generation=1, now=NOW)
     made = made.with_fields(status=made.status.with_fields(conditions=(approved,)))

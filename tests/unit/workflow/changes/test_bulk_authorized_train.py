@@ -41,7 +41,7 @@ async def gathered(made, *objects):
     [
         pytest.param(ROOT, CARDS, ["payments", "cards"], None, id="complete"),
         pytest.param(ROOT, CARDS[:1], ["payments"], "payments-2.4.0 does not exist in cards", id="no release"),
-        pytest.param("payments", CARDS, ["payments", "cards"], f"must be created in {ROOT}", id="in a stack"),
+        pytest.param("payments", CARDS, [], f"must be created in {ROOT}", id="in a stack"),
     ],
 )
 async def test_a_bulk_change_can_only_be_approved_whole_and_in_the_root_namespace(namespace, objects, planned, problem):

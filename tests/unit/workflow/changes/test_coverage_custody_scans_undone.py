@@ -236,7 +236,6 @@ async def test_a_change_shows_what_it_would_undo_and_then_what_it_has_undone(use
     ("made", "objects", "expected"),
     [
         pytest.param(change(action="Remove"), [], ["stored", "elsewhere"], id="a removal is left alone"),
-        pytest.param(bulk_change(namespace="loans"), [], ["stored", "elsewhere"], id="so is a bulk change in a stack"),
         pytest.param(with_all_targets(bulk_change()), [], ["payments/payments-2.3.2"], id="bulk"),
         pytest.param(change(release_name="gone"), [], None, id="no release"),
         pytest.param(change(environments=["typo"]), [], None, id="no environment"),

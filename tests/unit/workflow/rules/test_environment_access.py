@@ -76,7 +76,9 @@ class Target:
 
     def declare_emergency(self, duration="30s", subject=None):
         entry = access("Edit", "", environment=self.name, duration=duration)
-        change = emergency(access=[entry | {"subjects": [{"kind": "User", "name": subject or "sam@example"}]}])
+        change = emergency(
+            access=[entry | {"subjects": [{"kind": "User", "name": subject or "sam@example"}]}], seen=NOW
+        )
         approved = condition("Approved", status=True, reason="Approved", message="", generation=1, now=NOW)
         change = change.with_fields(status=change.status.with_fields(conditions=(approved,)))
         self.put(change)
