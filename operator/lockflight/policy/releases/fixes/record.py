@@ -27,14 +27,13 @@ from lockflight.policy.promotions.observed import if_read
 from lockflight.policy.releases.fixes.undoing import (
     Build,
     Loss,
-    code_version,
     undone_by,
     undone_rollback,
     values_in_force,
 )
 from lockflight.policy.releases.fixes.values import changed_values, with_originals
 from lockflight.policy.releases.services import Service, service_of
-from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.versions import version_order, without_config
 from lockflight.policy.supply_chain.reviews.origin import commit_of
 
 _KEPT_FOR_ROLLBACKS: Final = 3
@@ -240,7 +239,7 @@ class Production:
         kind = release.spec.type if release else arrival.origin.type
         lacks_base = release is not None and Build(release, self.releases).origin.spec.type is ReleaseType.CONFIG
         # Without an earlier release on record, only its type tells that it has no code of its own.
-        only_values = code_version(record.version) == code_version(arrival.version) if record else lacks_base
+        only_values = without_config(record.version) == without_config(arrival.version) if record else lacks_base
         shown = release.status.route.kind if release and release.status.route else None
         of_change = (
             _ROUTE_OF_CHANGE.get(arrival.change_type) if arrival.change_type and not arrival.rolls_back else None

@@ -19,7 +19,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.common.reachable import reachable
 from lockflight.policy.releases.builds import bases_of, built_on
 from lockflight.policy.releases.fixes.values import changed_values, hash_in
-from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.versions import version_order, without_config
 from lockflight.policy.supply_chain.reviews.judgment import history_of
 from lockflight.policy.supply_chain.reviews.origin import commit_of
 
@@ -266,11 +266,6 @@ def _running_before(release: Release, releases: Mapping[str, Release], environme
     return max(arrivals, key=lambda each: each[:2])[2] if arrivals else None
 
 
-def code_version(version: str) -> str:
-    """The version without the number of its configuration."""
-    return version.rpartition("+cfg.")[0] or version
-
-
 @dataclass(frozen=True)
 class Build:
     """What is known about the content of a release. ``releases`` are those of its application, by name."""
@@ -308,7 +303,7 @@ class Build:
 
     def has_code_of(self, version: str) -> bool:
         """Whether it has, or is based on, the code of that version."""
-        return any(code_version(each.spec.version) == code_version(version) for each in self.bases)
+        return any(without_config(each.spec.version) == without_config(version) for each in self.bases)
 
     def has_commit(self, commit: str) -> bool:
         """Whether the Git server has shown that the commit is in its history, and that no merge has taken it back."""
