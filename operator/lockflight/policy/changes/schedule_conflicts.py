@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from lockflight.api.changerequest import ChangePhase, ChangeRequest, Conflict, Schedule, Slot
+from lockflight.api.changerequest import ChangeRequest, Conflict, Schedule, Slot
 from lockflight.api.common import FAR_AHEAD
 from lockflight.policy.calendar.recurrence import Span
 
@@ -75,10 +75,8 @@ def _same_target(
     change: ChangeRequest, other_changes: Sequence[ChangeRequest], applications: Mapping[str, str]
 ) -> Iterator[tuple[ChangeRequest, str]]:
     for other in other_changes:
-        phase = other.status.phase
-        is_over = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
         if (
-            is_over
+            other.status.is_over
             or other.metadata.uid == change.metadata.uid
             or not affect_same_application(change, other, applications)
         ):

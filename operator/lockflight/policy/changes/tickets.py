@@ -95,9 +95,8 @@ def with_change_system(
     ``required`` are the systems that its environments name. ``is_new``: the operator has not seen the change before.
     """
     status, before = change.status, change.status.change_system
-    is_over = status.phase is not None and (status.phase.ended or status.phase is ChangePhase.REVIEW)
     name = required[0] if len(required) == 1 else None
-    if is_over and not is_new:
+    if status.is_over and not is_new:
         # What was carried out before a system was required gets no ticket afterwards.
         use = before
     elif name is not None:

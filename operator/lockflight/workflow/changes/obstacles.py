@@ -10,7 +10,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.obstacles import ClosedGate
 from lockflight.api.promotion import Action, Promotion
@@ -38,7 +38,7 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
     keep those that ``with_undone_fixes`` has found for their values.
     """
     release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if change.is_emergency else None
-    ended = change.status.has_ended or change.status.phase is ChangePhase.REVIEW
+    ended = change.status.is_over
     names = _still_to_start(deps, change, release) if release is not None and not ended else []
     if release is None or not names:
         of_values = () if ended or change.is_emergency else change.status.obstacles
