@@ -22,7 +22,6 @@ from lockflight.api.changerequest import (
     ChangeRequestStatus,
     ChangeRisk,
     Observed,
-    Strategy,
     Use,
 )
 from lockflight.api.common import (
@@ -403,24 +402,6 @@ def with_train(
     else:
         return status.with_fields(train=shown)
     return status.with_fields(train=shown, waits_for=f"{problem}; {status.waits_for}"[:512])
-
-
-def with_impossible_rollback(
-    change: ChangeRequest, status: ChangeRequestStatus, irreversible: Sequence[str]
-) -> ChangeRequestStatus:
-    """Say in ``status`` if gate RollbackPlan will refuse the strategy for ``irreversible`` components."""
-    plan, is_undecided = change.spec.rollback_plan, status.phase in (*_UNDECIDED, ChangePhase.ON_HOLD)
-    if not irreversible or not is_undecided or plan is None or change.spec.type is not ChangeType.NORMAL:
-        return status
-    if plan.strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
-        return status
-    problem = (
-        f"spec.rollbackPlan has strategy {plan.strategy}, which cannot roll back {listed(list(irreversible))}: use "
-        "RollForward, Restore, or Manual"
-    )
-    return _needs_edit(status, "spec.rollbackPlan", problem).with_fields(
-        waits_for=f"{problem}; {status.waits_for}"[:512]
-    )
 
 
 def _why_service_is_gone(

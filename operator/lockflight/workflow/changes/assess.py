@@ -446,9 +446,12 @@ async def _assess_target(  # noqa: PLR0913
         unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions, earlier, recorded),
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
-    reversal = None
     # The way back is only needed where a change has to have a rollback plan.
-    if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
+    needs_plan = effective.spec.change_control is not None
+    # This much is known without Helm's history.
+    no_way = Reversal(WayBack({}), is_empty=False, irreversible=planned.plan.irreversible, removes=removes)
+    reversal = no_way if needs_plan and no_way.irreversible else None
+    if needs_plan and not isinstance(revisions, PlanProblem):
         own = TargetPromotions.of(promotions_in(environment, promotions))
         history = HelmHistory(environment, own, siblings, revisions, recorded=recorded)
         reversal = Reversal.of(

@@ -27,7 +27,6 @@ from lockflight.workflow.calendar.train import train_of
 from lockflight.workflow.changes.assess import Assessment
 from lockflight.workflow.changes.assess import assess as assess_target
 from lockflight.workflow.changes.gather import (
-    irreversible_in,
     reversals_in,
     scheduled_changes,
     with_later_rollbacks,
@@ -97,7 +96,6 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         problems=problems,
         rights=await ask_approver_rights(deps, ballot, effective.values(), fresh=False),
         delegations=delegations,
-        irreversible=irreversible_in(assessed, effective),
         change_systems=change_systems_of(deps, effective.values(), change),
         overridden_freezes=_overridden_freezes(deps, change, targets, deps.clock.now()),
         train=train_of(deps, change),

@@ -127,7 +127,6 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         delegations=delegations,
         overridden_freezes=freezes_to_override(change, freezes),
         calendars=tuple((e, c) for e in effective.values() if (c := calendar_of(deps, stack, e)) is not None),
-        irreversible=irreversible_in(assessed, effective),
         pattern=await _evaluate_standard_change(deps, planned, assessed, effective),
         ratification=ratification,
         next_debt_check=next_debt_check,
@@ -263,18 +262,6 @@ def _deployed_releases(deps: Deps, change: ChangeRequest) -> tuple[list[Release]
     return releases, [
         each for name in names for each in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, *name)
     ]
-
-
-def irreversible_in(
-    assessed: Mapping[str, Assessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
-) -> tuple[str, ...]:
-    """What Helm cannot roll back in the environments that require a change."""
-    plans = (
-        answer.plan
-        for name, answer in assessed.items()
-        if isinstance(answer, Assessment) and effective[name].spec.change_control is not None
-    )
-    return tuple(dict.fromkeys(name for plan in plans for name in plan.irreversible))
 
 
 def reversals_in(assessed: Mapping[str, Assessment | PlanProblem]) -> tuple[Reversal, ...]:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePlan
+from lockflight.api.changerequest import ChangePlan, Strategy
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import RiskLevel, condition
 from lockflight.api.promotion import Phase
@@ -169,6 +169,15 @@ async def test_unreadable_storage_leaves_the_plan_but_neither_a_difference_nor_a
     found = await assessed(deps)
     assert "forbidden" in found.delta
     assert (found.revisions, found.reversals, found.risk.level) == ((), (), RiskLevel.HIGH)
+
+
+async def test_what_is_irreversible_is_known_without_helms_storage():
+    parts = tuple(each.with_fields(reversible=False) for each in RELEASE.spec.components)
+    release = RELEASE.with_fields(spec=RELEASE.spec.with_fields(components=parts))
+    deps = holding(PRODUCTION, release)
+    fail_to_list(deps, "payments-production")
+    (reversal,) = (await assessed(deps, subject=release)).reversals
+    assert reversal.objection(Strategy.HELM_ROLLBACK).reason == "Irreversible"
 
 
 async def test_a_revision_without_content_gives_no_difference():

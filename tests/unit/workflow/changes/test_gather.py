@@ -268,11 +268,7 @@ def test_nothing_is_left_to_plan_where_the_change_removes_the_release(given, is_
     assert gather._environments_being_removed(made, [removal]) == ({"production"} if is_removing else set())
 
 
-def test_only_environments_that_require_a_change_ask_for_another_way_back():
-    irreversible = {name: assessment(name, plan=planned(name, reversible=False)) for name in ("uat", "production")}
-    environments = effective_of(holding(PRODUCTION, UAT))
-    assert gather.irreversible_in(irreversible, environments) == ("production",)
-    assert gather.irreversible_in({"production": BROKEN}, environments) == ()
+def test_only_environments_with_a_plan_have_a_way_back():
     assert gather.reversals_in({"uat": BROKEN, "production": assessment(reversal="way")}) == ("way",)
 
 

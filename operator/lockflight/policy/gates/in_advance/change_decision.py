@@ -27,7 +27,6 @@ from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.changes.status import (
     change_status,
     with_gates,
-    with_impossible_rollback,
     with_impossible_schedule,
     with_overtaken_release,
     with_train,
@@ -69,8 +68,6 @@ class ChangeInputs:
     delegations: Sequence[Delegation] = ()
     overridden_freezes: Sequence[FreezeWindow] = ()
     calendars: Sequence[tuple[EffectiveEnvironment, ReleaseCalendar]] = ()
-    irreversible: Sequence[str] = ()
-    """What Helm cannot roll back in the environments that require a change."""
     pattern: Verdict | None = None
     """The verdict on a standard change."""
     ratification: Ratification | None = None
@@ -126,9 +123,6 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
     if inputs.targets is not None:
         authorized = decide_authorized(change, inputs.targets, now, self_tested=inputs.self_tested)
     status = authorized.status
-    if not inputs.reversals:
-        # This much is known without Helm's history.
-        status = with_impossible_rollback(change, status, inputs.irreversible)
     exempt = {s.request.environment for s in inputs.targets or () if returns_without_lead_time(s)}
     with_lead_time = [(each, calendar) for each, calendar in inputs.calendars if each.name not in exempt]
     status = with_train(change, with_impossible_schedule(change, status, with_lead_time), inputs.train, now)
