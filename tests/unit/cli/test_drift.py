@@ -156,3 +156,16 @@ def test_a_review_asks_to_revert_the_drift_that_it_shows() -> None:
     assert "to revert: Deployment payments-app /spec/replicas is 5, promoted was 3" in result.stdout
     (entry,) = server.objects["ChangeRequest", STACK, record["metadata"]["name"]]["status"]["review"]
     assert entry["revertDrift"] == DIGEST
+
+
+def test_revert_does_not_use_the_record_of_a_cluster_with_a_longer_name() -> None:
+    found = api({**ROW, "namespace": "eu/payments-production"})
+    here = found.objects["Environment", STACK, "production"]
+    here["spec"]["target"] = {"clusters": ["eu", "eu-west"]}
+    here["status"]["targets"][0]["namespace"] = "eu/payments-production"
+    names = [f"unauthorized-production-payments.{cluster}" for cluster in ("eu", "eu-west")]
+    found.put(record(names[0], "Review", "2026-11-24T10:00:00Z"))
+    found.put(record(names[1], "Review", "2026-11-25T10:00:00Z"))
+    result = run(found, "drift", "revert", "--env", "production", "-y")
+    assert result.exit_code == 0, result.stderr
+    assert ["revertDrift" in found.objects["ChangeRequest", STACK, name]["spec"] for name in names] == [True, False]

@@ -25,7 +25,7 @@ from lockflight.operations.common.objects import edit, get, list_all, wait_for
 from lockflight.operations.common.reading import readable
 from lockflight.operations.promotions.promoting import ensure_promotion
 from lockflight.operations.releases.builds import list_present
-from lockflight.policy.changes.unauthorized import record_name
+from lockflight.policy.changes.unauthorized import record_number
 from lockflight.policy.common.commands import close_guard_command
 from lockflight.writers.notes import note
 
@@ -209,14 +209,13 @@ def _running(environment: Environment, application: str) -> str:
 
 def _record(app: App, environment: Environment, application: str) -> str | None:
     """The newest record of an unauthorized change, preferably an open one; None if the environment keeps none."""
-    first = record_name(environment, application, 1)
     records = [
         change
         for change in list_all(app, ChangeRequest, app.namespace)
         if change.spec.unauthorized is not None
         and change.spec.unauthorized.application == application
         and environment.metadata.name in change.spec.environments
-        and (not environment.clusters or change.metadata.name.startswith(first))
+        and (not environment.clusters or record_number(change.metadata.name, environment, application))
     ]
 
     def age(change: ChangeRequest) -> tuple[bool, datetime]:

@@ -13,7 +13,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.insight.targets.drift import drift_in
 from lockflight.policy.approvals.conditions import CONDITION, REMARK
-from lockflight.policy.changes.unauthorized import record_name
+from lockflight.policy.changes.unauthorized import record_number
 
 Choice = Literal["Approved", "Rejected", "Withdrawn", "Deferred"]
 DEFERRED: Final = "Deferred"
@@ -70,9 +70,8 @@ def drift_of_record(record: ChangeRequest, environment: Environment) -> DriftSta
     if unauthorized is None or environment.metadata.name not in record.spec.environments:
         return None
     for drift in drift_in(environment, unauthorized.application):
-        first = record_name(environment.in_cluster_of(drift), drift.application, 1)
-        rest = record.metadata.name.removeprefix(first)
-        if drift.digest and (not environment.clusters or not rest or rest.removeprefix("-").isdecimal()):
+        number = record_number(record.metadata.name, environment.in_cluster_of(drift), drift.application)
+        if drift.digest and (not environment.clusters or number):
             return drift
     return None
 

@@ -85,6 +85,16 @@ def record_names(environment: Environment, application: str, number: int) -> tup
     return name, former_record_name(name)
 
 
+def record_number(name: str, environment: Environment, application: str) -> int | None:
+    """Return which of the records of a target has this name; None if none can have it."""
+    # The second record of cluster eu would have the name of the first one of eu-2.
+    others = (each for each in environment.by_cluster() if each.cluster != environment.cluster)
+    if any(name in record_names(each, application, 1) for each in others):
+        return None
+    numbers = (1, int(ending)) if (ending := name.rpartition("-")[2]).isdecimal() else (1,)
+    return next((number for number in numbers if name in record_names(environment, application, number)), None)
+
+
 def is_record_of(change: ChangeRequest, environment: Environment, application: str) -> bool:
     """Return whether a change with the name of a target's record is one. Anybody may create a change with that name."""
     record = change.spec.unauthorized
