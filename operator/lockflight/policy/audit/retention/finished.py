@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Meta, grouped
+from lockflight.api.common import Meta, find, grouped
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.debts import is_open_or_owes
@@ -155,6 +157,20 @@ def is_managed(meta: Meta) -> bool:
 def _change_is_needed(change: ChangeRequest) -> bool:
     """Whether the change is still needed: it is open, has debts, or counts as a use of a StandardChange."""
     return is_open_or_owes(change) or has_lapsed_debts(change) or change.spec.standard_change_ref is not None
+
+
+def may_explain_differences(change: ChangeRequest, environments: Iterable[Environment]) -> bool:
+    """Whether it lists edits by hand that may still be there. Without it, they would be found as unauthorized anew."""
+    status = change.status
+    has_work = any(write.difference for opening in status.openings or () for write in opening.writes)
+    has_findings = any(each.settled is None for each in status.findings)
+    own = (each for each in environments if each.metadata.name in change.spec.environments)
+    return (has_work or has_findings) and any(map(_differs, own))
+
+
+def _differs(environment: Environment) -> bool:
+    matches = find(environment.status.conditions, reasons.LIVE_OBJECTS_MATCH)
+    return bool(environment.status.drift) or (matches is not None and matches.status != "True")
 
 
 def has_lapsed_debts(change: ChangeRequest) -> bool:

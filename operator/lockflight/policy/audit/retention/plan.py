@@ -14,7 +14,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry, PrunedVersion
 from lockflight.policy.audit.retention.archived import ArchivedObjects
-from lockflight.policy.audit.retention.finished import FinishedObjects
+from lockflight.policy.audit.retention.finished import FinishedObjects, may_explain_differences
 from lockflight.policy.audit.retention.needs import Need
 from lockflight.policy.audit.retention.reasons import Stack, reasons_to_stay
 from lockflight.policy.releases.base_release import all_deployment_records
@@ -113,7 +113,8 @@ def _finished(stack: Stack, staying: Mapping[str, Need], before: datetime) -> It
     for obj in FinishedObjects(stack.promotions, stack.changes, stack.releases).prunable(before):
         name = obj.spec.release_ref.name if obj.spec.release_ref else ""
         if isinstance(obj, ChangeRequest) and not name:
-            yield Leaving(name, ArchivedObjects.model_construct(changes=(obj,)))
+            if not may_explain_differences(obj, stack.environments):
+                yield Leaving(name, ArchivedObjects.model_construct(changes=(obj,)))
         elif name in staying:
             by_release[name].append(obj)
     for name, objects in by_release.items():
