@@ -84,6 +84,7 @@ class Index(StrEnum):
     BULK_CHANGES_FOR = "bulk changes that name a stack, or a release of it"
     ACCESS_FOR = "changes that ask for access to an environment"
     OPENINGS_IN = "changes under which the guard of a namespace was open"
+    UNAUTHORIZED_IN = "records of unauthorized changes to an application in an environment"
     OWING_FOR = "changes that owe something for an environment"
     CHANGES_TO_DECIDE = "changes that may be waiting for somebody's decision"
     CHANGES_APPROVED = "changes that are approved and were not used yet"
@@ -138,22 +139,28 @@ def application_entries(promotion: Promotion, application: str) -> Iterable[tupl
 
 
 def target_value(application: str, environment: str) -> str:
-    """The value in index PROMOTIONS_INTO_TARGET; also in PROMOTIONS_REVISING, with the name of a Helm release."""
+    """The value in PROMOTIONS_INTO_TARGET and UNAUTHORIZED_IN; with a Helm release's name, in PROMOTIONS_REVISING."""
     return f"{environment}/{application}"
 
 
 _UNDECIDED: Final = (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD, ChangePhase.REVIEW)
 
 
-def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
+def _entries_of_environments(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
     for name in change.spec.environments:
         yield Index.CHANGES_FOR, name
         if change.spec.access:
             yield Index.ACCESS_FOR, name
+        if change.spec.unauthorized is not None:
+            yield Index.UNAUTHORIZED_IN, target_value(change.spec.unauthorized.application, name)
         if change.spec.together:
             yield Index.CHANGES_TOGETHER, name
         if change.is_emergency and change.spec.release and change.is_open:
             yield Index.EMERGENCIES_FOR, name
+
+
+def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
+    yield from _entries_of_environments(change)
     for namespace in dict.fromkeys(opening.namespace for opening in change.status.openings or ()):
         yield Index.OPENINGS_IN, namespace
     if change.spec.release:

@@ -14,7 +14,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, STACK_LABEL, Condition, condition
+from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, LONG_AGO, STACK_LABEL, Condition, condition
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.policy.approvals.decisions import reviews
@@ -27,7 +27,8 @@ from lockflight.policy.changes.unauthorized import (
     missing_findings,
     new_record_spec,
     record_is_full,
-    record_names,
+    record_name,
+    record_number,
 )
 from lockflight.policy.promotions.waves import removed_targets
 from lockflight.policy.targets.access.grants import until_text
@@ -45,7 +46,7 @@ from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.history.passed_environments import current_targets_and_copies
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, Key
+from lockflight.workflow.runtime.keys import Index, Key, target_value
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.access.openings import (
     change_of_session,
@@ -59,10 +60,13 @@ from lockflight.workflow.targets.access.openings import (
 _MAX_APPLICATION_CHARACTERS: Final = 40
 
 
-def _stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
-    """Return the name of a target's record. An existing one keeps the name that an earlier version gave it."""
-    names = record_names(environment, application, number)
-    return next((n for n in names if deps.store.get(ChangeRequest, environment.metadata.namespace, n)), names[0])
+def _names_to_try(deps: Deps, environment: Environment, application: str) -> Iterator[str]:
+    """Yield the names of the target's records, and then those that further ones can get."""
+    existing = [each.metadata.name for each in records_of(deps, environment, application)]
+    yield from existing
+    last = max((record_number(name, environment, application) or 0 for name in existing), default=0)
+    further = (record_name(environment, application, number) for number in itertools.count(last + 1))
+    yield from (name for name in further if record_number(name, environment, application))
 
 
 async def record_findings(
@@ -76,8 +80,7 @@ async def record_findings(
     if not findings or _is_recorded(deps, environment, application, findings):
         return
     stack, name = environment.metadata.namespace, environment.metadata.name
-    for number in itertools.count(1):
-        called = _stored_record_name(deps, environment, application, number)
+    for called in _names_to_try(deps, environment, application):
         record = await deps.hub.get("ChangeRequest", stack, called)
         if record is None:
             record = await deps.hub.create(
@@ -104,25 +107,30 @@ async def record_findings(
 
 def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[UnauthorizedWrite]) -> bool:
     """Whether the store has all findings: in the newest record, or in a full one that a later one continues."""
-    records = list(records_of(deps, environment, application))
+    records = records_of(deps, environment, application)
     recorded = [row for each in records if each is records[-1] or record_is_full(each) for row in each.status.findings]
     return not missing_findings(recorded, findings, deps.clock.now())
 
 
 def newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
     """The latest ChangeRequest that records the target's unauthorized changes, or None."""
-    return next(reversed(list(records_of(deps, environment, application))), None)
+    return next(reversed(records_of(deps, environment, application)), None)
 
 
-def records_of(deps: Deps, environment: Environment, application: str) -> Iterator[ChangeRequest]:
-    """Yield the target's records, oldest first."""
-    stack = environment.metadata.namespace
-    for number in itertools.count(1):
-        record = deps.store.get(ChangeRequest, stack, _stored_record_name(deps, environment, application, number))
-        if record is None:
-            return
-        if is_record_of(record, environment, application):
-            yield record
+def records_of(deps: Deps, environment: Environment, application: str) -> list[ChangeRequest]:
+    """Return the target's records, oldest first. Retention or people may have deleted any of them."""
+    meta = environment.metadata
+    found = deps.store.by_index(
+        ChangeRequest, Index.UNAUTHORIZED_IN, meta.namespace, target_value(application, meta.name)
+    )
+    by_age = {
+        # Earlier versions gave the number of a deleted record to a new one.
+        (each.metadata.creation_timestamp or LONG_AGO, number): each
+        for each in found
+        if is_record_of(each, environment, application)
+        and (number := record_number(each.metadata.name, environment, application))
+    }
+    return [by_age[age] for age in sorted(by_age)]
 
 
 def _is_finished(deps: Deps, record: ChangeRequest) -> bool:

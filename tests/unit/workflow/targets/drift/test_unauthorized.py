@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.policy.changes.unauthorized import MAX_FINDINGS, UnauthorizedWrite
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow.targets.access.openings import environment_of
@@ -318,3 +319,12 @@ def test_only_access_to_its_own_namespaces_is_a_condition_of_an_environment():
         "False",
         "BreakGlassEnded",
     )
+
+
+async def test_the_second_record_of_a_cluster_is_not_the_first_of_another():
+    scene = Scene(record(ELSE, name=f"{RECORD}.eu", phase="Closed"), applications=())
+    spec = EnvironmentSpec.model_validate({"tier": "Production", "target": {"clusters": ["eu", "eu-2"]}})
+    both = scene.environment.with_fields(spec=spec)
+    await record_findings(scene.deps, both.in_cluster("eu"), "api", [SCALED])
+    assert open_record(scene.deps, both.in_cluster("eu"), "api") is not None
+    assert open_record(scene.deps, both.in_cluster("eu-2"), "api") is None
