@@ -258,7 +258,8 @@ class Enqueuer:
 
     def _add_namespaces(self) -> None:
         for namespace in self._deps.store.namespaces.values():
-            if STACK_LABEL in namespace.labels:
+            # One that has lost its labels still says who removed them.
+            if STACK_LABEL in namespace.labels or namespace.guard_changed:
                 self._queue.add(Key(NAMESPACE, "", namespace.name))
         for name in deleted_namespaces.missing_namespaces(self._deps):
             self._queue.add(Key(NAMESPACE, "", name))

@@ -118,3 +118,13 @@ async def test_nothing_is_recorded_for_an_empty_namespace() -> None:
     await seen(fake, changed=f"super\t+writer={SUPER}")
     assert await findings(fake) == []
     assert fake.cluster.namespaces[NAME].guard_changed == ""
+
+
+async def test_a_namespace_that_left_its_stack_while_no_operator_ran_is_recorded(fake: FakeWorld) -> None:
+    changed = "super\t" + "\t".join(f"-{setting}" for setting in sorted(guard_settings(LABELS, {})))
+    fake.cluster.namespaces[NAME] = TargetNamespace(NAME, {}, guard_changed=changed)
+    await fake.restart()
+    fake.process.store.put_namespace(fake.cluster.namespaces[NAME])
+    fake.process.resync()
+    await fake.settle()
+    assert [by for by, _ in await findings(fake)] == ["super"]
