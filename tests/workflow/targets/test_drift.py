@@ -22,6 +22,7 @@ SIGNED = {"exit": {"signOffs": [{"role": "business", "count": 1}]}}
 DETECT = {"drift": {"mode": "Detect"}}
 WATCHED = {"tier": "Integration", "autoPromote": False, **DETECT}
 HEALTH_CHECK = ["get Deployment", "list Pod"]
+MARK = "lockflight.dev/break-glass"
 
 
 def requests(world: FakeWorld) -> Counter[str]:
@@ -343,3 +344,20 @@ async def test_deleting_the_promotion_of_what_runs_is_no_drift(fake: FakeWorld) 
     await look(fake)
 
     assert not (await fake.status("Environment", "integration")).get("drift")
+
+
+async def test_drift_from_before_detection_was_turned_off_is_not_recorded_again(fake: FakeWorld) -> None:
+    promotion = await running(fake, "uat", {**UAT, **SIGNED, **DETECT})
+    await fake.sign_off(promotion, "bea")
+    await fake.settle()
+    fake.helm.mutate = scaled(5)
+    await look(fake)
+    await fake.review(RECORD)
+    await fake.edit("Environment", "uat", drift={"mode": "Off"})
+    await fake.settle()
+    fake.helm.mutate = as_it_was
+    await look(fake)
+    fake.helm.mutate = lambda obj: {**obj, "metadata": {**obj["metadata"], "annotations": {MARK: "gus"}}}
+    await look(fake)
+    rows = (await fake.status("ChangeRequest", f"{RECORD}-2"))["findings"]
+    assert [row["what"] for row in rows] == ["was written by gus with emergency access"]

@@ -57,6 +57,8 @@ async def check_and_revert_drift(  # noqa: PLR0913
     Returns the environment as it was written.
     """
     if drift_mode(effective.spec) is DriftMode.OFF:
+        for row in environment.status.targets:
+            deps.drift.invalidate(environment.in_cluster_of(row).target_key(row.application))
         return await _write_drift(deps, environment, (), enabled=False)
     for row in free:
         selected = environment.in_cluster_of(row)
