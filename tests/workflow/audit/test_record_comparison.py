@@ -309,3 +309,30 @@ async def test_a_restart_does_not_end_the_alert_about_findings() -> None:
     assert isinstance(trail, AuditTrail)
     await RecordComparer(fake.process.deps, trail).recall()
     assert fake.metrics.of("audit_findings", stack="payments") == [1.0, 1.0]
+
+
+async def _flaws(fake: FakeWorld, comparer: RecordComparer) -> list[str]:
+    await fake.advance(hours=1)
+    await comparer.compare("payments")
+    return [finding.flaw.value for finding in last_comparison(fake.records()).findings]
+
+
+@pytest.mark.parametrize(
+    ("by_hand", "flaw"), [("rollback", "DeploymentWithoutRecord"), ("uninstall", "RecordWithoutDeployment")]
+)
+async def test_helm_by_hand_is_found_after_revisions_have_begun_anew(by_hand: str, flaw: str) -> None:
+    fake, comparer = await running()
+    await fake.promote(await fake.release("1.1.0"), "integration")
+    await fake.settle()
+    await fake.promote("payments-1.1.0", "integration", name="remove", action="Remove")
+    await fake.settle()
+    await fake.promote(await fake.release("2.0.0"), "integration")
+    await fake.settle()
+    assert await _flaws(fake, comparer) == []
+    if by_hand == "rollback":
+        # Helm copies the labels of the revision to which it returns.
+        (first,) = await fake.helm.revisions(TARGET, None)
+        fake.helm.put(TARGET, replace(first, revision=2, created_at=fake.clock.now()))
+    else:
+        await fake.uninstalled_by_hand()
+    assert await _flaws(fake, comparer) == [flaw]

@@ -19,7 +19,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.chain import AuditEntry, Finding, Flaw, Head, identity
 from lockflight.policy.audit.due_entries import audit_subject, change_entries, promotion_entries
@@ -113,6 +113,7 @@ class _Start(NamedTuple):
 
     record: str
     plan: str
+    sequence: int
 
 
 @dataclass(slots=True)
@@ -125,7 +126,9 @@ class _RecordedState:
     under_way: dict[str, list[_HelmReleaseKey]] = field(default_factory=dict)
     """By UID of the promotions that have not ended."""
     accounted: dict[_HelmReleaseKey, int] = field(default_factory=dict)
-    """The highest recorded revision of each Helm release."""
+    """The newest recorded revision of each Helm release."""
+    accounted_in: dict[_HelmReleaseKey, int] = field(default_factory=dict)
+    """The number of the record that first named it."""
     corrections: Counter[_HelmReleaseKey] = field(default_factory=Counter)
     """Corrections of drift since then whose records name no revisions, as in format 1. Each can have added one."""
     last: dict[_HelmReleaseKey, tuple[str, Phase, int]] = field(default_factory=dict)
@@ -163,10 +166,14 @@ class _RecordedState:
         keys = ("", *(f"clusters/{cluster}" for cluster in clusters))
         return uid in self.applied or any(identity(uid, AuditAction.APPLIED, key) in self.kept for key in keys)
 
-    def account(self, helm_release: _HelmReleaseKey, revision: int) -> None:
-        """Note the revision that a record names for a component."""
-        if revision > self.accounted.setdefault(helm_release, 0):
-            self.accounted[helm_release] = revision
+    def account(self, helm_release: _HelmReleaseKey, revision: int, sequence: int, *, made_after: int) -> None:
+        """Note the revision that record ``sequence`` names, and that was made after record ``made_after``.
+
+        A lower one can be the newer one, because Helm's numbers begin again at 1 after an uninstall.
+        """
+        known = self.accounted.setdefault(helm_release, 0)
+        if revision > known or (0 < revision < known and made_after > self.accounted_in[helm_release]):
+            self.accounted[helm_release], self.accounted_in[helm_release] = revision, sequence
             del self.corrections[helm_release]
 
 
@@ -317,8 +324,9 @@ def _note_facts(recorded: _RecordedState, record: AuditRecord) -> None:
 
 
 def _note_correction(recorded: _RecordedState, revert: DriftCorrected) -> None:
+    sequence = revert.record.sequence
     for component in revert.components:
-        recorded.account((revert.namespace, component.helm_release), component.revision)
+        recorded.account((revert.namespace, component.helm_release), component.revision, sequence, made_after=sequence)
     if not revert.names_revisions:
         recorded.corrections.update(
             (namespace, name)
@@ -329,7 +337,7 @@ def _note_correction(recorded: _RecordedState, revert: DriftCorrected) -> None:
 
 def _note_start(recorded: _RecordedState, name: str, start: Applied) -> None:
     uid, namespace = start.record.subject.uid, start.namespace
-    recorded.applied[uid] = _Start(name, short_digest(start.plan_digest or ""))
+    recorded.applied[uid] = _Start(name, short_digest(start.plan_digest or ""), start.record.sequence)
     recorded.started_at[uid] = start.record.instant
     # In an environment with several clusters, it can go on after it was verified in one of them.
     recorded.under_way[uid] = [(namespace, each.helm_release) for each in start.components]
@@ -343,11 +351,14 @@ def _note_end(recorded: _RecordedState, name: str, end: PromotionEvent) -> None:
     """Take in the end or the verification of a promotion. A success begins a handover, or ends one by deploying."""
     spec, phase = end.record, end.phase if isinstance(end, Finished) else None
     recorded.under_way.pop(spec.subject.uid, None)
+    start = recorded.applied.get(spec.subject.uid)
+    # A removal makes no revision.
+    made_after = start.sequence if start is not None and end.action is not Action.REMOVE else 0
     for component in end.components:
         key = end.namespace, component.helm_release
         if end.adoption and component.state == "Deployed":
             recorded.adopted[key] = spec.instant
-        recorded.account(key, component.revision)
+        recorded.account(key, component.revision, spec.sequence, made_after=made_after)
         if phase is not None:
             recorded.last[key] = name, phase, component.revision
         if phase in (None, Phase.SUCCEEDED) and (end.hands_over or key in recorded.away):
