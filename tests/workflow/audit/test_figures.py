@@ -3,6 +3,8 @@
 from typing import Any
 
 from lockflight.workflow.audit.figures import Figures
+from tests.workflow.promotions.test_waves import approved, regions
+from tests.workflow.targets.test_drift import look, scaled
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 PROD = {"stack": "payments", "environment": "production"}
@@ -54,3 +56,11 @@ async def test_delivery_figures_are_those_of_production(fake: FakeWorld) -> None
     assert found["recovery_time_seconds"] == []
     await fake.advance(days=31)
     assert [value for value, _ in (await gauges(fake))["deployments"]] == [0, 1]
+
+
+async def test_the_drift_of_an_application_is_added_up_over_its_clusters(fake: FakeWorld) -> None:
+    await regions(fake)
+    await approved(fake)
+    fake.helm.mutate = scaled()
+    await look(fake)
+    assert (await gauges(fake))["drifted_fields"] == [(2, {**PROD, "application": "payments"})]

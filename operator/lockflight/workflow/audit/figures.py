@@ -150,11 +150,13 @@ class Figures:
         return gauge_rows
 
     def _drifted(self) -> Rows:
-        return [
-            (row.count, {**labels, "application": row.application})
-            for environment, labels in self._environments()
-            for row in environment.status.drift
-        ]
+        rows = Rows()
+        for environment, labels in self._environments():
+            in_all_clusters = Counter[str]()
+            for row in environment.status.drift:
+                in_all_clusters[row.application] += row.count
+            rows += ((count, {**labels, "application": name}) for name, count in in_all_clusters.items())
+        return rows
 
     async def _delivery(self, now: datetime) -> None:
         """The figures of the report on release cadence, for the last 30 and 90 days."""
