@@ -78,6 +78,10 @@ class AuditAction(StrEnum):
         return (self.value, key), *spellings.former_entries(self.value, key)
 
 
+LINK_ACTIONS = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
+"""Those of the records that stand for the part of a chain that is only in the archive."""
+
+
 class AuditSubject(Schema):
     """The object that a record is about."""
 

@@ -6,7 +6,7 @@ from pydantic import ConfigDict, Field
 
 from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time, Uid
 from lockflight.api.failures import StoredBuild
-from lockflight.api.history import HistoryEvent
+from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import ReleaseType
 
@@ -78,6 +78,12 @@ class AdverseEvent(Schema):
     build: StoredBuild | None = None
     rejections: tuple[SignOffRejection, ...] | None = None
     """For a rejected sign-off, once a second person has rejected it or a rejection has ended: all of them."""
+
+    @property
+    def is_routine(self) -> bool:
+        """Whether it is a failure or a rollback outside of production, which is what tests are for."""
+        is_setback = self.event.type in (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
+        return is_setback and not self.in_production
 
 
 class UsedVersion(Schema):

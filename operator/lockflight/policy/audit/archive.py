@@ -16,7 +16,14 @@ from typing import Any, Final
 
 import rfc8785
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
+from lockflight.api.auditrecord import (
+    LINK_ACTIONS,
+    AuditAction,
+    AuditRecord,
+    AuditRecordSpec,
+    AuditSubject,
+    record_name,
+)
 from lockflight.api.common import API_VERSION, GROUP
 from lockflight.policy.audit.chain import (
     IMAGE_DIGEST_KIND,
@@ -46,7 +53,6 @@ HOLD_ALL: Final = "all.stacks"
 """Stands for all stacks. It cannot be a stack's name, because a namespace has no dot."""
 
 _END: Final = ".jsonl"
-_LINKS: Final = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
 
 
 class TooMuchKeptError(ValueError):
@@ -205,7 +211,7 @@ def verify_next(before: Head, spec: AuditRecordSpec) -> Head:
 
 def link_of(spec: AuditRecordSpec) -> ArchiveLink | None:
     """The link in an Archived or Imported record, or None. Raises ValueError if it is invalid."""
-    if spec.action not in _LINKS:
+    if spec.action not in LINK_ACTIONS:
         return None
     link = Linked.of(spec)
     try:
@@ -267,7 +273,7 @@ def lost_record(subject: AuditSubject, action: AuditAction, sequence: int, befor
 
 def latest_link(records: Iterable[AuditRecord]) -> ArchiveLink | None:
     """The link in the last Archived or Imported record. Raises ValueError."""
-    links = [record.spec for record in records if record.spec.action in _LINKS]
+    links = [record.spec for record in records if record.spec.action in LINK_ACTIONS]
     return link_of(links[-1]) if links else None
 
 

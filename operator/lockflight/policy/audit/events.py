@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Any, Final, Required, Self, TypedDict
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.auditrecord import LINK_ACTIONS, AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType, Digest, Manifest, ObjectName, RoleCount, Tier, Time
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import EventType
@@ -895,7 +895,7 @@ TYPES: Final[Mapping[AuditAction, type[Event]]] = {
     **dict.fromkeys((AuditAction.ABORTED, AuditAction.PUT_ON_HOLD, AuditAction.RESUMED), Event),
     **dict.fromkeys((AuditAction.ACCESS_GRANTED, AuditAction.ACCESS_ENDED), Access),
     **dict.fromkeys((AuditAction.GUARD_OPENED, AuditAction.GUARD_CLOSED), GuardChanged),
-    **dict.fromkeys((AuditAction.ARCHIVED, AuditAction.IMPORTED), Linked),
+    **dict.fromkeys(LINK_ACTIONS, Linked),
     **dict.fromkeys((AuditAction.HELD, AuditAction.RELEASED), LegalHoldChanged),
     AuditAction.SUBMITTED: Said,
     AuditAction.ADVERSE_EVENT: AdverseEventRecorded,

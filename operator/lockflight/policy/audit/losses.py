@@ -13,11 +13,11 @@ from typing import Any, Final
 
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.auditrecord import LINK_ACTIONS, AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.policy.audit.events import LossesListed
 from lockflight.policy.common.digests import canonical_digest
 
-LISTING_ACTIONS: Final = (AuditAction.LOSS_ACCEPTED, AuditAction.ARCHIVED, AuditAction.IMPORTED, AuditAction.RESTORED)
+LISTING_ACTIONS: Final = (AuditAction.LOSS_ACCEPTED, *LINK_ACTIONS, AuditAction.RESTORED)
 _MAX_GAPS: Final = 500
 """How many separate gaps of a chain can be accepted. Their list has to fit into a record."""
 _FILES_PER_RECORD: Final = 1_000

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from pydantic_core import to_json
 
 from lockflight.api.address import cluster_of
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
+from lockflight.api.auditrecord import LINK_ACTIONS, AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -224,7 +224,7 @@ class ChainComparison:
         self._first_sequence = self._first_sequence or spec.sequence
         at = spec.instant
         self.first_record_at = min(self.first_record_at or at, at)
-        if spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
+        if spec.action in LINK_ACTIONS:
             self._link = spec
         _note_record(self._recorded, record)
         if self._tier and spec.action is AuditAction.APPLIED:

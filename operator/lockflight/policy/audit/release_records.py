@@ -43,7 +43,6 @@ MAX_PROMOTIONS: Final = 32
 MAX_LINKED: Final = 300
 """How many promotions, events, versions, and failures a record Archived takes, of each. It has to fit into etcd."""
 _MAX_LINKED_COMMENT: Final = 128
-_ROUTINE: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 _FROM_UAT: Final = (Tier.UAT, Tier.PRODUCTION)
 
 
@@ -290,7 +289,7 @@ class ReleaseRecords:
     def _forget_failed_tests(self, application: str, digest: str) -> None:
         """Drop a pruned build's routine failures. They only void approvals, of which it had none, and add up."""
         events = self._events[application]
-        for event in [each for each in events.values() if each.release_digest == digest and _is_routine(each)]:
+        for event in [each for each in events.values() if each.release_digest == digest and each.is_routine]:
             del events[event.id], self._recorded_in[application, event.id]
 
     def _all_promotions(self) -> list[RecordedPromotion]:
@@ -428,11 +427,7 @@ def _is_last_barrier(promotion: RecordedPromotion, in_order: Sequence[RecordedPr
 
 
 def _importance(event: AdverseEvent) -> tuple[bool, bool, float]:
-    return not event.lifted, not _is_routine(event), event.at.timestamp() if event.at else 0
-
-
-def _is_routine(event: AdverseEvent) -> bool:
-    return event.event.type in _ROUTINE and not event.in_production
+    return not event.lifted, not event.is_routine, event.at.timestamp() if event.at else 0
 
 
 def _shortened(event: AdverseEvent) -> AdverseEvent:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.auditrecord import LINK_ACTIONS, AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, grouped
 from lockflight.api.promotion import Promotion
@@ -22,10 +22,9 @@ from lockflight.policy.history.history import History
 from lockflight.policy.history.sources import origin_of, started
 from lockflight.policy.history.trail import ABOUT_DEPLOYMENTS, after_record
 
-_LINKS: Final = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
 """The actions of the records that connect the trail in the cluster with its earlier part in the archive."""
 _OF_PROMOTIONS: Final = (*ABOUT_DEPLOYMENTS, AuditAction.MEASURED)
-DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
+DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *LINK_ACTIONS)
 """The actions of the audit records that the figures need."""
 
 
@@ -77,7 +76,7 @@ class DeliveryRecords:
         """Note what a record says. It never raises, because figures must not keep the trail from being written."""
         self.stack, self.losses = spec.stack, losses_after(spec, self.losses)
         self._first = self._first or (spec.sequence, spec.instant)
-        self._has_link |= spec.action in _LINKS
+        self._has_link |= spec.action in LINK_ACTIONS
         try:
             if spec.action in _OF_PROMOTIONS and (event := PromotionEvent.at(spec)):
                 self._add_to_promotion(event)

@@ -7,7 +7,6 @@ release that it replaces on the train (the "candidate").
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
@@ -20,8 +19,6 @@ from lockflight.policy.changes.adverse_events import is_about
 from lockflight.policy.changes.background.collecting import bad_reviews, hold_event, stamped
 from lockflight.policy.releases.builds import config_bases
 from lockflight.policy.releases.failed_evidence import evidence_failures
-
-_ROUTINE_IN_TESTS: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 
 
 def train_holds(
@@ -118,8 +115,7 @@ def predecessor_setbacks(
         name = earlier.metadata.name if earlier else each.event.release or ""
         # Of a release that was deleted, only the name tells the version.
         version = earlier.spec.version if earlier else name.removeprefix(f"{each.application}-")
-        is_routine = each.event.type in _ROUTINE_IN_TESTS and not each.in_production and name != candidate
-        if version not in covered or is_routine:
+        if version not in covered or (each.is_routine and name != candidate):
             continue
         event = each.event.with_fields(stack=stack, release=name, plan_digest=None)
         if event.type is EventType.REJECTED:
