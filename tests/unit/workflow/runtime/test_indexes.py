@@ -88,6 +88,7 @@ OBJECTS = st.one_of(
                 {"replaces": {"release": "payments-1.0.0", "train": "2027.02"}},
                 {"standardChangeRef": {"name": "patch"}},
                 {"access": ACCESS},
+                {"unauthorized": {"application": "payments"}},
                 BULK,
                 TOGETHER,
                 EMERGENCY,
@@ -212,7 +213,18 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             ENVIRONMENTS,
             lambda p, v: p.rolls_back and not p.status.phase.final and p.spec.environment_ref.name == v,
         ),
-        Index.OWING_FOR: (ChangeRequest, ENVIRONMENTS, lambda c, v: any(d.environment == v for d in c.status.debts)),
+        Index.UNAUTHORIZED_IN: (
+            ChangeRequest,
+            [f"{name}/payments" for name in ENVIRONMENTS],
+            lambda c, v: c.spec.unauthorized and v.partition("/")[0] in c.spec.environments,
+        ),
+        Index.OWING_FOR: (
+            ChangeRequest,
+            ENVIRONMENTS,
+            lambda c, v: any(
+                d.environment == v or (c.spec.unauthorized and v in c.spec.environments) for d in c.status.debts
+            ),
+        ),
     }
     assert set(ways) == set(Index)
     for index, (kind, values, holds) in ways.items():
