@@ -4056,7 +4056,7 @@ spec:
                       description: True if the sign-off of the deployment was rejected.
                       type: boolean
                     replacedByHand:
-                      description: True while drift shows that somebody has replaced the release without a promotion.
+                      description: True if somebody has replaced the release without a promotion, until it returns.
                       type: boolean
                     rollback:
                       description: True if the promotion is a rollback.

@@ -624,7 +624,7 @@ class Use(Schema):
         None, description="The Promotion that was started under another change to return to an earlier release."
     )
     replaced_by_hand: bool | None = Field(
-        None, description="True while drift shows that somebody has replaced the release without a promotion."
+        None, description="True if somebody has replaced the release without a promotion, until it returns."
     )
     approvals: ApprovalIndexes | None = Field(
         None,

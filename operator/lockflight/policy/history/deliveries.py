@@ -22,7 +22,6 @@ from lockflight.policy.history.history import History
 from lockflight.policy.history.sources import origin_of, started
 from lockflight.policy.history.trail import ABOUT_DEPLOYMENTS, after_record
 
-"""The actions of the records that connect the trail in the cluster with its earlier part in the archive."""
 _OF_PROMOTIONS: Final = (*ABOUT_DEPLOYMENTS, AuditAction.MEASURED)
 DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *LINK_ACTIONS)
 """The actions of the audit records that the figures need."""
