@@ -186,3 +186,17 @@ async def test_a_job_that_starts_no_pod_has_not_passed(fake: FakeWorld) -> None:
         fake, {"name": "regression", "job": {"template": {"spec": {"completions": 0, "template": {}}}}}
     )
     assert (row["state"], row["noTests"]) == ("Ignored", True)
+
+
+async def test_verifications_whose_long_names_begin_alike_each_run_their_own_job(fake: FakeWorld) -> None:
+    systems = ("banking", "ledger")
+    checks = [
+        {"name": f"integration-tests-against-core-{each}", "job": {"template": {"spec": {"template": {"spec": pod}}}}}
+        for each in systems
+        for pod in [{"hostname": each}]
+    ]
+    await fake.environment("integration", {**INTEGRATION, "exit": {"verification": checks}})
+    promotion = await fake.promote(await fake.release("1.0.0"), "integration")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+    assert tuple(job["template"]["spec"]["hostname"] for job in fake.cluster.jobs.values()) == systems

@@ -113,9 +113,7 @@ async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> _Res
     if template["spec"].get("completions") == 0:
         # Kubernetes would call this Job complete without starting a pod.
         return _Result(succeeded=True, message="nothing ran, because its Job has completions: 0", no_tests=True)
-    name = f"lockflight-{check.name[:30]}-{run.promotion.metadata.uid[:8]}"
-    name += f"-{attempt}" if attempt > 1 else ""
-    timeout = parse_duration(check.job.timeout)
+    name, timeout = _job_name(run, check, attempt), parse_duration(check.job.timeout)
     try:
         await run.deps.target.run_job(run.namespace, name, template, timeout)
         awaited = Awaited(run.namespace, action="test", refs=[Ref("batch/v1", "Job", name)])
@@ -127,6 +125,14 @@ async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> _Res
         message = f"Job {name} could not be run by {deployer_user(run.namespace)}: {error}"
         return _Result(succeeded=False, message=message)
     return _Result(succeeded(job), job.message, job.log)
+
+
+def _job_name(run: PlannedRun, check: Verification, attempt: int) -> str:
+    """A name that no other verification has: a Job that exists is not created again, and its result counts."""
+    start = check.name[:30]
+    alike = [each.name for each in own_checks(run) if each.job is not None and each.name[:30] == start]
+    number = f"-{index + 1}" if (index := alike.index(check.name)) else ""
+    return f"lockflight-{start}{number}-{run.promotion.metadata.uid[:8]}" + (f"-{attempt}" if attempt > 1 else "")
 
 
 async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> _Result:
