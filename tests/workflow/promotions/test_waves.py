@@ -343,3 +343,15 @@ async def test_only_new_values_pass_an_added_environment_and_do_so_in_all_cluste
     await fake.advance(seconds=10)
     await fake.advance(hours=2)
     assert await fake.phase("again") == phase, await fake.succeeded_message("again")
+
+
+async def test_a_cluster_whose_rollback_fails_is_not_recorded_as_rolled_back(fake: FakeWorld) -> None:
+    await regions(fake)
+    await approved(fake)
+    await fake.advance(hours=2)
+    promotion = await approved(fake, "1.1.0", strategy="HelmRollback")
+    fake.helm.fail(APP)
+    fake.helm.on_rollback = lambda: fake.helm.fail(APP, "ROLLBACK FAILED")
+    await fake.advance(hours=2)
+    assert "but not to us (failed, left as it is)" in await fake.succeeded_message(promotion)
+    assert await waves(fake, promotion) == {"eu": "Deployed", "us": "Failed"}

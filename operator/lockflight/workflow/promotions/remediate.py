@@ -415,4 +415,5 @@ async def _finish_remediation(
         phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
     kept_fields = describe_kept_fields(run.status)
     message = "; ".join(filter(None, [failure.message, *problems, outcome, kept, kept_fields, clusters]))
+    run.status = run.status.with_fields(waves=waves)
     await end_run(run, phase, message)
