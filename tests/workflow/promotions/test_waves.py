@@ -355,3 +355,14 @@ async def test_a_cluster_whose_rollback_fails_is_not_recorded_as_rolled_back(fak
     await fake.advance(hours=2)
     assert "but not to us (failed, left as it is)" in await fake.succeeded_message(promotion)
     assert await waves(fake, promotion) == {"eu": "Deployed", "us": "Failed"}
+
+
+async def test_the_only_cluster_of_a_list_is_rolled_back_when_others_fail_the_release(fake: FakeWorld) -> None:
+    await regions(fake, target={"clusters": ["eu"]}, exit={"verification": [PEN_TEST]})
+    await attest(fake, await approved(fake))
+    await fake.advance(minutes=1)
+    promotion = await approved(fake, "1.1.0", strategy="HelmRollback")
+    await attest(fake, promotion, result="Failed")
+    await fake.advance(minutes=1)
+    assert versions(fake) == {"eu": "1.0.0"}
+    assert (await fake.phase(promotion), await waves(fake, promotion)) == ("RolledBack", {"eu": "RolledBack"})

@@ -517,6 +517,13 @@ def end_waves(waves: Iterable[WaveStatus], *, taken_back: bool) -> tuple[WaveSta
     return tuple(w.with_fields(state=ends.get(w.state, w.state)) for w in waves)
 
 
+def reopen_only_wave(waves: Sequence[WaveStatus]) -> tuple[WaveStatus, ...]:
+    """The waves when a back-out begins. A single cluster is backed out even when it is done, if others fail it."""
+    if len(waves) != 1:
+        return tuple(waves)
+    return (waves[0].with_fields(state="Deploying", verified_at=None),)
+
+
 def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
     """Which cluster is in which state after the promotion ended early, and what to do; empty without others."""
     done = clusters_with_release(waves)

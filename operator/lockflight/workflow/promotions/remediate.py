@@ -27,7 +27,7 @@ from lockflight.policy.promotions.canaries.progress import Goal
 from lockflight.policy.promotions.progress import clusters_with_release
 from lockflight.policy.promotions.pruning import describe_kept
 from lockflight.policy.promotions.status_text import describe_components, join_names
-from lockflight.policy.promotions.waves import describe_waves, end_waves
+from lockflight.policy.promotions.waves import describe_waves, end_waves, reopen_only_wave
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.promotions import canaries, external
@@ -124,6 +124,8 @@ async def _decide_and_record(run: Run, failure: Failure, *, is_bound: bool) -> t
     if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
         no_way = f"there is no way back to what was last verified: {way.obstacle}"
         failure = replace(failure, message=f"{failure.message}; {no_way}")
+    if remediation in _HELM_REMEDIATIONS:
+        run.status = run.status.with_fields(waves=reopen_only_wave(run.status.waves))
     await _write_intent(run, failure, remediation)
     return remediation, failure
 
