@@ -366,3 +366,17 @@ async def test_the_only_cluster_of_a_list_is_rolled_back_when_others_fail_the_re
     await fake.advance(minutes=1)
     assert versions(fake) == {"eu": "1.0.0"}
     assert (await fake.phase(promotion), await waves(fake, promotion)) == ("RolledBack", {"eu": "RolledBack"})
+
+
+async def test_a_release_that_others_have_failed_is_verified_in_no_cluster(fake: FakeWorld) -> None:
+    await regions(fake, exit={"verification": [PEN_TEST]})
+    for version, strategy, result in (("1.0.0", "Uninstall", "Passed"), ("1.1.0", "HelmRollback", "Failed")):
+        promotion = await approved(fake, version, strategy=strategy)
+        await fake.advance(hours=2)
+        await attest(fake, promotion, result=result)
+        await fake.advance(minutes=1)
+    rows = (await fake.status("Environment", "production"))["targets"]
+    assert [(row["version"], "verifiedAt" in row) for row in rows] == [("1.1.0", False), ("1.1.0", False)]
+    fake.helm.fail(APP)
+    await approved(fake, "1.2.0", strategy="HelmRollback")
+    assert versions(fake)["eu"] == "1.0.0"
