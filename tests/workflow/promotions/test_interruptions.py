@@ -1,7 +1,10 @@
 """Holds, aborts, deletions, and lost leadership during a promotion."""
 
+import asyncio
+
 import pytest
 
+from tests.waiting import MAX_WAIT
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, UAT, FakeWorld
 
 BAD = {"app": {"unschedulable": True}}
@@ -332,3 +335,21 @@ async def _approved_promotion(
     promotion = await world.promote(release, "production")
     await world.settle()
     return promotion
+
+
+async def test_a_resumed_back_out_does_not_wait_for_the_registry(fake: FakeWorld) -> None:
+    await _running(fake)
+    promotion = await fake.promote(await fake.release("1.1.0"), "integration")
+    fake.helm.fail("payments-app")
+    fake.helm.hang_next_rollback()
+    await fake.watch()
+    fake.task = asyncio.ensure_future(fake.process.settle())
+    async with asyncio.timeout(MAX_WAIT):
+        while ("rollback", "payments-app") not in fake.helm.calls:  # noqa: ASYNC110 - it only yields
+            await asyncio.sleep(0)
+    await fake.kill()
+    fake.charts.forget_pulled()
+    fake.charts.down = True
+    await fake.restart()
+    assert await fake.phase(promotion) == "RolledBack"
+    assert await fake.running("integration") == {"app": "1.0.0"}

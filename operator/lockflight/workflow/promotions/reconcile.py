@@ -38,7 +38,7 @@ from lockflight.api.common import find, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.migrations import ApprovedRollback
-from lockflight.api.promotion import Action, Execution, Outcome, Phase, Promotion
+from lockflight.api.promotion import Action, Execution, Outcome, Phase, Promotion, PromotionStatus
 from lockflight.memory.places import current_work
 from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.calendar.freeze_overrides import overridden_freezes, override_record
@@ -71,6 +71,7 @@ from lockflight.workflow.changes import reconcile as changes
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.gatherer import Gathered
 from lockflight.workflow.gates.stored_input import candidate_changes, expected_input, remember_input
+from lockflight.workflow.plans.planning import CHART_UNAVAILABLE
 from lockflight.workflow.promotions import external, metrics
 from lockflight.workflow.promotions.companions import CheckedGates, check_companions, with_checked_gates
 from lockflight.workflow.promotions.execute import Stage, execute, stage_of
@@ -541,6 +542,7 @@ async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None
     if (
         isinstance(read.gate_input.observed.plan, PlanProblem)
         and _is_transient(read.gate_input.observed.plan)
+        and not _can_do_without(current.status, read.gate_input.observed.plan)
         and not current.spec.abort
     ):
         return await report_interruption(deps, current, read.gate_input.observed.plan.message, outage=True)
@@ -557,6 +559,12 @@ async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None
 def _is_transient(problem: PlanProblem) -> bool:
     """Whether the problem can go away without anybody's help, so that the execution only has to wait."""
     return problem.reason in _TRANSIENT_REASONS and not problem.final
+
+
+def _can_do_without(status: PromotionStatus, problem: PlanProblem) -> bool:
+    """Whether only the charts are missing, and the execution backs out, which restores Helm's revisions."""
+    has_failed = stage_of(status) is Stage.BACKING_OUT or any(each.state == "Failed" for each in status.verification)
+    return has_failed and problem.reason in CHART_UNAVAILABLE
 
 
 async def _claim_execution(deps: Deps, promotion: Promotion) -> Promotion:
