@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.ports.errors import PortError
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 EXTERNAL = {"role": "ledger-team", "description": "Load the tariffs.", "timeout": "2h"}
@@ -188,3 +189,17 @@ async def test_external_steps_are_part_of_the_approved_plan(fake: FakeWorld) -> 
     assert await steps(fake, promotion) == {"step": "Authorized"}
     await attest(fake, promotion)
     assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_an_interruption_before_a_step_does_not_shorten_the_patience_after_it(fake: FakeWorld) -> None:
+    fake.helm.disk_full_for_upgrades = PortError("internal error")
+    promotion = await started(fake, "one", "step", "two")
+    fake.helm.disk_full_for_upgrades = None
+    await fake.advance(minutes=1)
+    assert await steps(fake, promotion) == {"step": "Authorized"}
+    await fake.advance(hours=1)
+    fake.helm.disk_full_for_upgrades = PortError("internal error")
+    await attest(fake, promotion)
+    fake.helm.disk_full_for_upgrades = None
+    await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded", await fake.succeeded_message(promotion)

@@ -152,6 +152,9 @@ async def _advance(run: Run, gathered: Gathered, *, resumed: bool) -> datetime |
     if isinstance(result, Failure):
         await remediate(run, result)
     elif result is not None:
+        if (execution := run.status.execution) is not None and execution.interrupted_at is not None:
+            # It has got past the error, so a later one gets the whole timeout again.
+            await run.save(run.status.with_fields(execution=execution.with_fields(interrupted_at=None)))
         if isinstance(run, PlannedRun) and run.canary_rounds is not None:
             # A canary is looked at every few seconds, which is too often to read and plan everything again.
             run.running.continuation = partial(_continue, run, gathered)
