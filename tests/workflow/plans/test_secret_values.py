@@ -5,11 +5,12 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from lockflight.policy.plans.values.stand_ins import StandIns
-from lockflight.ports.helm import HelmJob, Rendered, RenderError
+from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Rendered, RenderError
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.targets.deployers import prepare
 from tests.fakes.helm import rendering
@@ -218,3 +219,15 @@ async def test_an_abort_while_rendering_prevents_the_helm_action(fake: FakeWorld
     promotion = await promoted(fake)
     assert await fake.phase(promotion) == "Aborted"
     assert fake.helm.calls == []
+
+
+async def test_a_failed_uninstall_of_a_dropped_component_quotes_no_secret(fake: FakeWorld) -> None:
+    secret(fake)
+    await fake.environment("integration", {**INTEGRATION, **FROM_SECRET})
+    await fake.promote(await fake.release("1.0.0", values={"app": {}, "old": {}}), "integration")
+    await fake.settle()
+    fake.helm.uninstall = AsyncMock(return_value=HelmResult(HelmOutcome.FAILED, f"hook: invalid value {PASSWORD}"))
+    await fake.promote(await fake.release("1.1.0", values={"app": {}}), "integration")
+    await fake.settle()
+    assert "could not uninstall payments-old" in await everything(fake)
+    assert PASSWORD not in await everything(fake)

@@ -680,7 +680,8 @@ async def _remove_what_is_gone(run: Run, s: PartialInput, release: Release) -> s
                 run, replace(run.component(name), revisions=s.observed.revisions), kept, may_delete
             )
         if not succeeded(result):
-            problems.append(f"could not uninstall {name}, which is no longer part of the release: {result.message}")
+            cause = run.helm_message(result)
+            problems.append(f"could not uninstall {name}, which is no longer part of the release: {cause}")
     try:
         kept += await prune(run, may_delete)
     except RefusedError as error:
