@@ -200,3 +200,18 @@ async def test_verifications_whose_long_names_begin_alike_each_run_their_own_job
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
     assert tuple(job["template"]["spec"]["hostname"] for job in fake.cluster.jobs.values()) == systems
+
+
+@pytest.mark.parametrize(
+    "printed",
+    [
+        pytest.param("correct%26horse%2Fbattery", id="in a URL"),
+        pytest.param("Y29ycmVjdCZob3JzZS9iYXR0ZXJ5", id="in Base64"),
+        pytest.param(r"correct\u0026horse/battery", id="in the JSON of Go"),
+    ],
+)
+async def test_encoded_values_of_secrets_are_not_shown_in_a_log(fake: FakeWorld, printed: str) -> None:
+    fake.cluster.configs["Secret", fake.stack, "given", "values.yaml"] = b"ledger: correct&horse/battery"
+    fake.cluster.job_results["lockflight-regression"] = JobResult(succeeded=True, message="", log=f"sent {printed}.")
+    row = await verified(fake, JOB, valuesFrom=[{"kind": "Secret", "name": "given"}])
+    assert row["log"] == "sent …."

@@ -5,7 +5,6 @@ with what runs. Secret values are replaced with made-up "stand-ins" before Helm 
 """
 
 import asyncio
-import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -25,7 +24,7 @@ from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.plans.values.generated import generated_keys, merged
 from lockflight.policy.plans.values.merging import MergedValues, ValuesSourceError, how_to_create, parse_source
-from lockflight.policy.plans.values.secrecy import hide_secrets, secrets_among
+from lockflight.policy.plans.values.secrecy import hide_secrets, quoted_forms, secrets_among
 from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, mask_stand_ins, restore_secrets
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.drift.facts import is_test_hook
@@ -255,7 +254,7 @@ def redact(message: str, secrets: Iterable[Mapping[str, Any]]) -> str:
     Long messages were cut before, so parts of a value at either end are removed, too.
     """
     texts = {text for values in secrets for text in _leaves(values)}
-    pieces = {piece for t in texts for piece in _quoted_forms(t) if len(piece) >= _SHORTEST_REDACTED}
+    pieces = {piece for t in texts for piece in quoted_forms(t) if len(piece) >= _SHORTEST_REDACTED}
     for piece in sorted(pieces, key=len, reverse=True):
         message = message.replace(piece, _REDACTED)
     for piece in pieces:
@@ -276,15 +275,6 @@ def _leaves(value: Any) -> Iterator[str]:
             yield from _leaves(member)
     elif value is not None and not isinstance(value, bool):
         yield str(value)
-
-
-def _quoted_forms(text: str) -> Iterator[str]:
-    """The forms in which a message may quote a text: unchanged, on one line, escaped, and line by line."""
-    yield text
-    yield " ".join(text.split())
-    yield json.dumps(text)[1:-1]
-    yield json.dumps(text, ensure_ascii=False)[1:-1]
-    yield from (line.strip() for line in text.splitlines())
 
 
 def _mask(value: Any, name: str) -> Any:

@@ -52,6 +52,7 @@ MASKED: Final = "(secret)"
 _LEFT_OUT: Final = f"{WITHHELD}-value"
 _STORED_MASK: Final = re.compile(rf"{WITHHELD}-[0-9a-f]{{16}}|{_LEFT_OUT}")
 _PLAIN_WORD: Final = re.compile(r"[a-z][-a-z]{0,15}|\d{1,8}")
+_ESCAPED_BY_GO: Final = str.maketrans({each: f"\\u{ord(each):04x}" for each in "&<>"})
 _JSON_TEXTS: Final = frozenset({"approvedSpec", "kubectl.kubernetes.io/last-applied-configuration"})
 """The fields and annotations that contain a copy of the spec as JSON text."""
 _FREE_FORM: Final = frozenset({"values", "template"})
@@ -193,12 +194,17 @@ def hide_secrets(text: str, secrets: Iterable[str]) -> str:
 
 
 def _forms(secret: str) -> Iterator[str]:
-    """Yield the forms in which a text may contain the secret: encoded, escaped, and line by line."""
     for text in {secret, *_FIRST_WORDS.findall(secret.lstrip())}:
-        data = text.encode(errors="replace")
-        yield from (quote(data, safe=""), quote_plus(data), b64encode(data).decode())
-        yield from (json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1])
-        yield from (line.strip() for line in text.splitlines())
+        yield from quoted_forms(text)
+
+
+def quoted_forms(secret: str) -> Iterator[str]:
+    """Yield the forms in which a text may contain the secret: as it is, encoded, escaped, and line by line."""
+    data = secret.encode(errors="replace")
+    yield from (secret, " ".join(secret.split()), quote(data, safe=""), quote_plus(data), b64encode(data).decode())
+    for escaped in (json.dumps(secret)[1:-1], json.dumps(secret, ensure_ascii=False)[1:-1]):
+        yield from (escaped, escaped.translate(_ESCAPED_BY_GO))
+    yield from (line.strip() for line in secret.splitlines())
 
 
 def _is_mask(text: str) -> bool:
