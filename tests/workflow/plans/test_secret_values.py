@@ -231,3 +231,25 @@ async def test_a_failed_uninstall_of_a_dropped_component_quotes_no_secret(fake: 
     await fake.settle()
     assert "could not uninstall payments-old" in await everything(fake)
     assert PASSWORD not in await everything(fake)
+
+
+async def test_a_secret_whose_base64_ends_with_a_line_break_is_not_shown_as_changed(fake: FakeWorld) -> None:
+    def with_block(job: HelmJob) -> Rendered:
+        data = {"password": base64.encodebytes(password_of(job).encode()).decode()}
+        block = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app"}, "data": data}
+        return replace(rendering(job), objects=(*rendering(job).objects, block))
+
+    secret(fake)
+    draw(fake, with_block)
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    await fake.change("first", release := await fake.release("1.0.0"))
+    await fake.promote(release, "production")
+    await fake.settle()
+    await fake.approve("first")
+    await fake.advance(minutes=1)
+    assert await fake.running("production") == {"app": "1.0.0"}
+    await fake.change("next", await fake.release("1.1.0"), "HelmRollback")
+    await fake.settle()
+    (plan,) = (await fake.status("ChangeRequest", "next"))["plans"]
+    assert "version 1.0.0 → 1.1.0" in plan["summary"]
+    assert "Secret app" not in plan["summary"]

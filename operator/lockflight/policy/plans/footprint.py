@@ -3,8 +3,6 @@
 It also finds the access of pods to their nodes, and the ConfigMaps, Secrets, and volumes whose data the release uses.
 """
 
-import base64
-import binascii
 import hashlib
 import json
 import re
@@ -25,6 +23,7 @@ from lockflight.policy.plans.canaries import planned_canaries
 from lockflight.policy.plans.cluster_scoped import ClusterScope, group_of
 from lockflight.policy.plans.hooks import Objects, hook_events, is_hook, name_of, with_name
 from lockflight.policy.plans.images import images_of, other_images, repository_of
+from lockflight.policy.plans.manifests import secret_bytes
 from lockflight.policy.plans.model import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
 from lockflight.policy.plans.placement import further_namespace, qualified_name
 from lockflight.policy.plans.values.stand_ins import CHECKSUM
@@ -174,11 +173,8 @@ def _compared_form(obj: Manifest) -> Any:
 
 
 def _decoded(value: Any) -> bytes:
-    text = str(value or "").encode("utf-8", "surrogatepass")
-    try:
-        return base64.b64decode(text, validate=True)
-    except binascii.Error:
-        return text
+    text = str(value or "")
+    return text.encode("utf-8", "surrogatepass") if (data := secret_bytes(text)) is None else data
 
 
 def value_digests(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:

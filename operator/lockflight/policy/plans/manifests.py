@@ -1,5 +1,6 @@
 """Reads rendered charts: the only code that turns manifests into objects."""
 
+import base64
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
@@ -62,6 +63,14 @@ def expand_lists(document: Any) -> Iterator[Mapping[str, Any]]:
             yield from expand_lists({**item, **inherited})
         else:
             yield from expand_lists(item)
+
+
+def secret_bytes(text: str) -> bytes | None:
+    """A value in the field data of a Secret, as the API server reads it: it skips line breaks. None if it refuses."""
+    try:
+        return base64.b64decode(text.replace("\r", "").replace("\n", ""), validate=True)
+    except ValueError:
+        return None
 
 
 def _checked(obj: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -5,7 +5,6 @@ their keys are stored, in the plan and in its promotion; the values are only com
 """
 
 import base64
-import binascii
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
@@ -18,6 +17,7 @@ from lockflight.api.removals import MAX_GENERATED, MAX_NAME, GeneratedKeys
 from lockflight.api.schema import at
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import has_keys, object_name
+from lockflight.policy.plans.manifests import secret_bytes
 from lockflight.policy.plans.model import PlannedComponent
 from lockflight.policy.plans.same_text import without_times
 from lockflight.policy.targets.drift.facts import is_test_hook
@@ -173,11 +173,7 @@ def _is_made_of(pair: tuple[str, str], parts: Iterable[tuple[str, str]]) -> bool
 
 
 def _decoded(text: str) -> str:
-    try:
-        return base64.b64decode(text.encode(errors="replace")).decode("latin-1")
-    except binascii.Error:
-        # The API server will refuse it.
-        return _as_bytes(text)
+    return _as_bytes(text) if (data := secret_bytes(text)) is None else data.decode("latin-1")
 
 
 def _as_bytes(text: str) -> str:

@@ -6,7 +6,6 @@ renders the same objects with the real values.
 """
 
 import base64
-import binascii
 import hashlib
 import hmac
 import json
@@ -19,6 +18,7 @@ from urllib.parse import quote, quote_plus
 
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.yaml import YamlError, read_document
+from lockflight.policy.plans.manifests import secret_bytes
 
 CHECKSUM: Final = "checksum/"
 """Prefix of the annotations with which charts restart pods when a ConfigMap or Secret changed."""
@@ -166,9 +166,11 @@ class _Restorer:
 
     def _encoded(self, text: Any) -> Any:
         """Data of a Secret: the value is restored inside of its Base64."""
+        if (data := secret_bytes(str(text))) is None:
+            return text
         try:
-            decoded = base64.b64decode(str(text), validate=True).decode()
-        except binascii.Error, ValueError:
+            decoded = data.decode()
+        except UnicodeDecodeError:
             return text
         return base64.b64encode(str(self.restore(decoded)).encode()).decode()
 
