@@ -100,3 +100,10 @@ def test_fields_below_a_long_key_do_not_use_up_the_memory() -> None:
     for paths in (found, fields_of(values)):
         assert len(paths) == 1000
         assert sum(map(len, paths)) < 1_000_000
+
+
+@pytest.mark.parametrize("event", ["test", "Test", " TEST-success"])
+def test_a_new_test_pod_is_no_new_workload_however_its_hook_is_spelled(event: str) -> None:
+    metadata = {"name": "smoke", "annotations": {"helm.sh/hook": event}}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [{"name": "smoke"}]}}
+    assert between([], [pod]).workloads == ()

@@ -5,6 +5,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from lockflight.api.common import GROUP
+from lockflight.policy.plans.hooks import hook_events, is_hook
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.plans.placement import further_namespace
 
@@ -79,15 +80,15 @@ def ref_of(obj: Mapping[str, Any], target: str = "") -> Ref:
 
 def is_test_hook(obj: Mapping[str, Any]) -> bool:
     """Whether only ``helm test`` applies the object."""
-    hook = ((obj.get("metadata") or {}).get("annotations") or {}).get("helm.sh/hook", "")
-    events = {event.strip() for event in str(hook).split(",")} - {""}
+    events = set(hook_events(obj))
     return bool(events) and events <= {"test", "test-success"}
 
 
 def is_temporary(obj: Mapping[str, Any]) -> bool:
     """Whether the object is deleted automatically: a Helm hook, or a Job with a TTL."""
-    hook = "helm.sh/hook" in ((obj.get("metadata") or {}).get("annotations") or {})
-    return hook or (obj.get("kind") == "Job" and (obj.get("spec") or {}).get("ttlSecondsAfterFinished") is not None)
+    return is_hook(obj) or (
+        obj.get("kind") == "Job" and (obj.get("spec") or {}).get("ttlSecondsAfterFinished") is not None
+    )
 
 
 def pod_specs(value: Any, path: Path = ()) -> Iterator[tuple[Path, Mapping[str, Any]]]:
