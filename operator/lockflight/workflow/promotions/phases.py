@@ -40,12 +40,11 @@ from lockflight.policy.releases.routes.two_lines import route_of_promotion
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
 from lockflight.ports.errors import UnreachableError
-from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
-from lockflight.workflow.targets.deployers.run import Run
+from lockflight.workflow.targets.deployers.run import Run, announce_phase
 
 _GATES_DECIDED_BY_PEOPLE: Final = gates_where(lambda gate: gate.stops_deployment)
 _REVOCATION_REASONS: Final = frozenset(reason for gate in GATES.values() for reason in gate.revocations)
@@ -76,14 +75,7 @@ async def end_promotion(
     now, generation = deps.clock.now(), promotion.metadata.generation
     final = finished_status(status or promotion.status, phase, reason, message, now, generation=generation)
     written = await write_status(deps, promotion, final, guarded=True)
-    severity = Severity.NORMAL if phase is Phase.SUCCEEDED else Severity.WARNING
-    deps.events.emit(promotion, severity, phase.value, message)
-    deps.metrics.count(
-        "promotion_transitions_total",
-        stack=promotion.metadata.namespace,
-        environment=promotion.spec.environment_ref.name,
-        phase=phase.value,
-    )
+    announce_phase(deps, promotion, phase, message)
     await trail.seal_promotion(deps, written)
 
 

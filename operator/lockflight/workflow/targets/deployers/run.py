@@ -69,6 +69,18 @@ class Failure:
     """A version for notifications, without the values that ``message`` may quote."""
 
 
+def announce_phase(deps: Deps, promotion: Promotion, phase: Phase, message: str) -> None:
+    """Report a new phase as event and metric. Every end but a success is a warning."""
+    unsuccessful = phase.final and phase is not Phase.SUCCEEDED
+    deps.events.emit(promotion, Severity.WARNING if unsuccessful else Severity.NORMAL, phase.value, message)
+    deps.metrics.count(
+        "promotion_transitions_total",
+        stack=promotion.metadata.namespace,
+        environment=promotion.spec.environment_ref.name,
+        phase=phase.value,
+    )
+
+
 def stopped_before(part: str, revoked: str) -> Failure:
     """The failure of an execution whose permission was revoked."""
     return Failure(f"before {part}: {revoked}", summary=f"A gate closed before {part}")
@@ -254,16 +266,7 @@ class Run:
 
     def announce(self, phase: Phase, message: str) -> None:
         """Report a new phase as event and metric."""
-        unsuccessful = phase in (Phase.FAILED, Phase.ROLLED_BACK, Phase.ABORTED)
-        self.deps.events.emit(
-            self.promotion, Severity.WARNING if unsuccessful else Severity.NORMAL, phase.value, message
-        )
-        self.deps.metrics.count(
-            "promotion_transitions_total",
-            stack=self.promotion.metadata.namespace,
-            environment=self.promotion.spec.environment_ref.name,
-            phase=phase.value,
-        )
+        announce_phase(self.deps, self.promotion, phase, message)
 
     def timed(self, action: str, result: HelmResult, seconds: float) -> HelmResult:
         """Record how long a Helm action took. Returns its result without secret values."""

@@ -225,7 +225,7 @@ def test_only_an_unsuccessful_end_is_a_warning(phase):
     bench = Bench()
     bench.run().announce(phase, "")
     is_warning = bench.deps.events.events[0].severity is Severity.WARNING
-    assert is_warning is (phase.value in ("Failed", "RolledBack", "Aborted"))
+    assert is_warning is (phase.value in ("Failed", "RolledBack", "Aborted", "Rejected", "Expired", "Superseded"))
 
 
 @pytest.mark.parametrize("outcome", HelmOutcome)
