@@ -7,7 +7,7 @@ import argparse
 import os
 import statistics
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -35,6 +35,7 @@ PARTS = (
     "trains",
     "deployers",
     "age",
+    "everything",
 )
 _RUNS = 3
 
@@ -78,15 +79,17 @@ def _measure(chosen: argparse.Namespace) -> Table:
         table.add(trains.measure())
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
-    if "age" in chosen.only:
-        table.add(_age(chosen))
+    table.add(_age(chosen))
     return table
 
 
-def _age(chosen: argparse.Namespace) -> Iterable[Row]:
-    kept = age.KEPT if chosen.builds is None else chosen.builds
-    retained = age.RETAINED if chosen.retained_builds is None else chosen.retained_builds
-    return age.measure(kept, retained, chosen.state, pods=chosen.pods)
+def _age(chosen: argparse.Namespace) -> Iterator[Row]:
+    if "age" in chosen.only:
+        kept = age.KEPT if chosen.builds is None else chosen.builds
+        retained = age.RETAINED if chosen.retained_builds is None else chosen.retained_builds
+        yield from age.measure(kept, retained, chosen.state, pods=chosen.pods)
+    if "everything" in chosen.only:
+        yield from age.measure_everything(chosen.state)
 
 
 def _arguments() -> argparse.Namespace:
@@ -106,7 +109,9 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--builds", type=int, nargs="*", help="ages without retention")
     parser.add_argument("--retained-builds", type=int, nargs="*", help="ages with retention")
     parser.add_argument("--pods", action="store_true", help="for age: run real pods, after make real-node, as root")
-    parser.add_argument("--state", type=Path, metavar="FOLDER", help="for age: keep the clusters for later runs")
+    parser.add_argument(
+        "--state", type=Path, metavar="FOLDER", help="for age and everything: keep the clusters for later runs"
+    )
     parser.add_argument("--against", nargs="+", default=(), metavar="COMMIT", help="take turns with these commits")
     parser.add_argument("--runs", type=int, help=f"show the medians of so many runs (with --against: {_RUNS})")
     parser.add_argument("--rows", type=Path, metavar="FILE", help="run only this checkout, once, and write JSON")

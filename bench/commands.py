@@ -1,13 +1,11 @@
 """The commands that people type most, compared with ``kubectl get`` of the same objects, alternately."""
 
-import resource
 import sys
 from collections.abc import Iterator, Sequence
 from statistics import median
-from time import perf_counter
-from typing import NamedTuple
 
 from bench.audit import wait_until_quiet
+from bench.processes import Cost, timed_programs
 from bench.table import Row
 from bench.world import World, name, propose, stack_of
 
@@ -15,11 +13,6 @@ ROUNDS = 5
 _VERSION = "4.0.0"
 LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
 """What the installed command runs. Other commits are not installed."""
-
-
-class _Cost(NamedTuple):
-    seconds: float
-    cpu: float
 
 
 def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
@@ -46,13 +39,8 @@ def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
             yield what, f"{own:.2f} s", f"{other:.3f} s", f"{own / other:.1f}", "10"
 
 
-def cost_of(world: World, object_name: str, *command: str) -> _Cost:
+def cost_of(world: World, object_name: str, *command: str) -> Cost:
     """The time of a command that alice runs in the stack of an object."""
-    began, used = perf_counter(), _cpu_of_children()
-    world.call(*command, "-n", stack_of(object_name), person="alice")
-    return _Cost(perf_counter() - began, _cpu_of_children() - used)
-
-
-def _cpu_of_children() -> float:
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
+    with timed_programs() as cost:
+        world.call(*command, "-n", stack_of(object_name), person="alice")
+    return cost

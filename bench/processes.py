@@ -2,9 +2,14 @@
 
 import itertools
 import os
+import resource
 import threading
 from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
+from time import perf_counter
 from typing import Self
 
 from bench.table import Row
@@ -14,6 +19,27 @@ from lockflight.devcluster.operator import OperatorProcess
 _TICKS = os.sysconf("SC_CLK_TCK")
 _SAMPLE_SECONDS = 0.05
 _SAMPLES_PER_SEARCH = 10
+
+
+@dataclass(slots=True)
+class Cost:
+    """Seconds on the clock, and of the processor for the program that is measured."""
+
+    seconds: float = 0
+    cpu: float = 0
+
+
+@contextmanager
+def timed(used: Callable[[], float]) -> Iterator[Cost]:
+    """The cost of a ``with`` block, once that has ended. ``used`` tells the processor time so far."""
+    cost, began, before = Cost(), perf_counter(), used()
+    yield cost
+    cost.seconds, cost.cpu = perf_counter() - began, used() - before
+
+
+def timed_programs() -> AbstractContextManager[Cost]:
+    """The same, for the programs that the block runs."""
+    return timed(lambda: sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]))
 
 
 def cpu_seconds(cluster: Cluster, operator: OperatorProcess) -> float:

@@ -17,11 +17,12 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench.age import day, history
+from bench.age import day, everything, history
 from bench.age.history import Age, Stored
 from bench.age.hub import CHECKOUT, PATIENCE, Hub
 from bench.age.originals import Originals, play
 from bench.age.processes import OPERATOR, WEB
+from bench.processes import Cost
 from bench.table import Row
 from bench.world import until
 from lockflight.api.common import API_VERSION
@@ -62,6 +63,19 @@ def measure(kept: Sequence[int], retained: Sequence[int], state: Path | None, *,
                 shorter = replace(largest, cluster_days=_SHORT_STAY)
                 hub.install_chart(retains=True, pods=pods, cluster_days=shorter.cluster_days)
                 yield from _rows(shorter, _day_at(hub, shorter, pods=pods), young)
+
+
+def measure_everything(state: Path | None) -> Iterator[Row]:
+    """Every command and page once, on the largest hub with retention. Raises SystemExit if one is not listed."""
+    if names := everything.unlisted():
+        raise SystemExit(f"time these in bench/age/workload.py, or say there why not: {', '.join(names)}")
+    with (
+        TemporaryDirectory(prefix="lockflight-age-") as temporary,
+        _hub((state or Path(temporary)) / "today", None, pods=False) as hub,
+    ):
+        _store(hub, Age(max(RETAINED), per_day=5, retains=True))
+        _start(hub)
+        yield from everything.measure(hub)
 
 
 @contextmanager
@@ -129,8 +143,8 @@ def _rows(age: Age, old: day.Day, young: day.Day) -> Iterator[Row]:
     yield from _pair("page Trains; the board", old.costs[day.TRAINS], old.costs[day.BOARD], "2")
 
 
-def _pair(what: str, cost: day.Cost, other: day.Cost, goal: str) -> Iterator[Row]:
-    for label, one, two in zip((f"  {what}", "    CPU time"), cost, other, strict=True):
+def _pair(what: str, cost: Cost, other: Cost, goal: str) -> Iterator[Row]:
+    for label, one, two in ((f"  {what}", cost.seconds, other.seconds), ("    CPU time", cost.cpu, other.cpu)):
         yield label, f"{one:.2f} s", f"{two:.2f} s", f"{one / two:.2f}", goal
 
 

@@ -2,15 +2,13 @@
 
 import os
 import re
-import resource
 import signal
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from statistics import median
 from time import monotonic, time
-from typing import NamedTuple
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
@@ -18,7 +16,8 @@ from bench.age.hub import PATIENCE, READER, SERVICES, STACKS, WEB_HOST, Hub
 from bench.age.originals import CANDIDATE, RUNNING
 from bench.age.processes import OPERATOR, WEB, Running, as_pod, as_process, enforced_limit, restarts, wait_for_process
 from bench.audit import AuditLog
-from bench.processes import cpu_of, peak_memory_of
+from bench.commands import LOCKFLIGHT
+from bench.processes import Cost, cpu_of, peak_memory_of, timed, timed_programs
 from bench.profile import live_heap
 from bench.table import Row
 from bench.world import until
@@ -32,7 +31,6 @@ BOARD, TRAINS = "page /", "page /trains"
 AUDIT, AUDIT_AGAIN = "page /audit", "page /audit?page=2"
 _ROUNDS = 3
 _CAUGHT_UP = 500
-_LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
 _STACK, _RELEASE = STACKS[0], f"{SERVICES[0]}-{RUNNING}"
 _PAGES = (
     f"pipelines/{_STACK}",
@@ -54,13 +52,6 @@ _PAGES = (
     f"audit/rules/{_STACK}/production",
     "me",
 )
-
-
-class Cost(NamedTuple):
-    """Seconds on the clock, and of the processor for the program that is measured."""
-
-    seconds: float
-    cpu: float
 
 
 @dataclass
@@ -89,10 +80,10 @@ def measure(hub: Hub, *, pods: bool) -> Day:
         hub.wait_for(f"{build}-integration", "AwaitingVerification")
         day.note(RESTART, Cost(monotonic() - began, cpu_of(operator.pid)), operator.pid)
         with _timed(day, "then, until everything is evaluated", operator):
-            until(lambda: not _metric(operator, "queue_depth"), "an empty queue", 2 * PATIENCE, pause=2)
+            wait_for_queue(operator)
         print(f"  writes since the start: {sum(request.writes for request in log.of_operator())}")
         with _timed(day, "backup", operator):
-            hub.call("petra", *_LOCKFLIGHT, "backup", "--timeout", f"{PATIENCE}s")
+            hub.call("petra", *LOCKFLIGHT, "backup", "--timeout", f"{PATIENCE}s")
         day.peaks[OPERATOR] = peak_memory_of(operator.pid)
         _run_commands(hub, day)
         with start(hub, WEB) as web:
@@ -109,9 +100,9 @@ def measure(hub: Hub, *, pods: bool) -> Day:
 
 @contextmanager
 def _timed(day: Day, what: str, running: Running) -> Iterator[None]:
-    began, used = monotonic(), cpu_of(running.pid)
-    yield
-    day.note(what, Cost(monotonic() - began, cpu_of(running.pid) - used), running.pid)
+    with timed(lambda: cpu_of(running.pid)) as cost:
+        yield
+    day.note(what, cost, running.pid)
 
 
 def catch_up(hub: Hub, *, pods: bool) -> Row:
@@ -155,44 +146,64 @@ def _run_commands(hub: Hub, day: Day) -> None:
 
 
 def _command(hub: Hub, person: str, *arguments: str) -> Cost:
-    def used() -> float:
-        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
-
-    return _cost(lambda: hub.call(person, *_LOCKFLIGHT, "-n", _STACK, *arguments), used)
-
-
-def _cost(work: Callable[[], object], used: Callable[[], float]) -> Cost:
-    began, before = monotonic(), used()
-    work()
-    return Cost(monotonic() - began, used() - before)
+    with timed_programs() as cost:
+        hub.call(person, *LOCKFLIGHT, "-n", _STACK, *arguments)
+    return cost
 
 
 def _median(costs: list[Cost]) -> Cost:
-    return Cost(*map(median, zip(*costs, strict=True)))
+    return Cost(median(each.seconds for each in costs), median(each.cpu for each in costs))
 
 
-def _open_pages(hub: Hub, day: Day, web: Running) -> None:
+def page_reader(hub: Hub, web: Running) -> Callable[[str], tuple[int, str]]:
+    """A function that opens an address, and returns the status and the content."""
     headers = {"Host": WEB_HOST, "Authorization": f"Bearer {hub.cluster.token('default', READER)}"}
 
-    def read(path: str) -> str:
+    def read(address: str) -> tuple[int, str]:
         try:
-            with urlopen(Request(f"{web.url}/{path}", headers=headers), timeout=PATIENCE) as answer:  # noqa: S310
-                return str(answer.read().decode())
+            answer = urlopen(Request(web.url + address, headers=headers), timeout=PATIENCE)  # noqa: S310
         except HTTPError as error:
-            raise ConnectionError(f"/{path}: {error}: {error.read().decode()[-1500:]}") from None
+            answer = error
+        with answer:
+            return answer.status, answer.read().decode(errors="replace")
+
+    return read
+
+
+def wait_for_board(read: Callable[[str], tuple[int, str]]) -> None:
+    """Wait until the web server has read the cluster."""
 
     def is_complete() -> bool:
         try:
-            return "partial=yes" not in read("")
+            status, text = read("/")
         except OSError:
             return False
+        return status == HTTPStatus.OK and "partial=yes" not in text
+
+    until(is_complete, "the whole board", PATIENCE, pause=3)
+
+
+def wait_for_queue(operator: Running) -> None:
+    """Wait until the operator has read and evaluated everything."""
+    until(lambda: _metric(operator, 'objects{kind="Release"}'), "the first list", PATIENCE, pause=2)
+    until(lambda: not _metric(operator, "queue_depth"), "an empty queue", 2 * PATIENCE, pause=2)
+
+
+def _open_pages(hub: Hub, day: Day, web: Running) -> None:
+    read = page_reader(hub, web)
+
+    def opened(path: str) -> Cost:
+        with timed(lambda: cpu_of(web.pid)) as cost:
+            status, text = read(f"/{path}")
+        if status != HTTPStatus.OK:
+            raise ConnectionError(f"/{path}: {status}: {text[-1500:]}")
+        return cost
 
     with _timed(day, "web: until it has read everything", web):
-        until(is_complete, "the whole board", PATIENCE, pause=3)
+        wait_for_board(read)
     for path in ("", "trains", *_PAGES):
         rounds = 1 if path in _PAGES else _ROUNDS
-        costs = [_cost(lambda path=path: read(path), lambda: cpu_of(web.pid)) for _ in range(rounds)]
-        day.note(f"page /{path}", _median(costs), web.pid)
+        day.note(f"page /{path}", _median([opened(path) for _ in range(rounds)]), web.pid)
     day.peaks[WEB] = peak_memory_of(web.pid)
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from symtable import symtable
 
 from bench import commits
+from bench.age.everything import unlisted
 from bench.gates import measure
 from bench.table import medians, side_by_side
 
@@ -20,6 +21,11 @@ def test_every_gate_of_the_measured_promotion_is_open() -> None:
     gates, gathered = islice(measure(), 2)
     assert 0 < gates.p50 <= gates.p99
     assert 0 < gathered.p50 <= gathered.p99
+
+
+def test_every_command_and_page_is_timed_or_excused() -> None:
+    """Add a new one to bench/age/workload.py."""
+    assert unlisted() == []
 
 
 def test_each_number_is_the_median_of_its_runs() -> None:
