@@ -7,6 +7,7 @@ import pytest
 
 from lockflight.insight.audit import packs as audit
 from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.rule_versions import rule_version, rules_on
 from lockflight.policy.audit.archive import archived_entry, imported_entries
 from lockflight.policy.audit.chain import genesis, head_of
 from lockflight.policy.audit.due_entries import promotion_entries
@@ -250,7 +251,7 @@ def baseline(count: int | None = 1, tier: str = "UAT", name: str = "baseline") -
 def test_an_edit_that_waits_for_approval_is_not_in_force(hour: float, expected: list[int]) -> None:
     deleted = about("uat", "RulesChanged", "Environment", DELETED_RULE_KEY)
     records = chain(version(1), version(2), version(3, stays=2), took_effect(3, 2), deleted)
-    assert numbers(audit.rules_on(records[::-1], at(hour))) == expected
+    assert numbers(rules_on(records[::-1], at(hour))) == expected
 
 
 def values(digest_of: str, generation: int = 1, uid: str = "uid-uat", kind: str = "Identities") -> Any:
@@ -325,7 +326,7 @@ def freeze(generation: int = 1, **spec: Any) -> Any:
 )
 def test_whether_a_version_of_a_rule_was_in_force(entries: list[Any], state: str) -> None:
     records = chain(*entries)
-    found = audit.rule_version(records[0], records, at(9))
+    found = rule_version(records[0], records, at(9))
     assert found.state.removesuffix(": nothing could be promoted under it") == state
     assert found.is_in_force is (state not in (LACKED, "rejected"))
     assert found.is_over is (state in ("ended", "lifted"))
@@ -335,12 +336,12 @@ def test_an_approved_edit_shows_what_differs_from_the_version_that_it_replaced()
     edits = (version(number, stays=1, soak=f"{number}h") for number in (2, 3))
     records = chain(decided("bob"), version(1, soak="1h"), *edits, decided("ann", generation=3), took_effect(3, 1))
     records += chain(about("other", "TookEffect", "Environment", "generation/1"))
-    first, found = (audit.rule_version(records[index], records, at(9)) for index in (1, 3))
+    first, found = (rule_version(records[index], records, at(9)) for index in (1, 3))
     assert (found.since, found.generation, found.approvers) == (at(6), 3, ("ann (cab)",))
     assert ["1h" in each and "3h" in each for each in found.changes] == [True]
     assert (first.since, first.changes) == (at(2), ())
     records = chain(version(1, soak="1h"), version(2, soak="2h"), version(3, stays=2, soak="3h"), took_effect(3, 2))
-    assert "2h" in audit.rule_version(records[2], records, at(9)).changes[0]
+    assert "2h" in rule_version(records[2], records, at(9)).changes[0]
     (record,) = chain(about("uat", "RulesChanged", diff=[{"path": "soak", "from": "1h", "to": "2h"}]))
-    direct = audit.rule_version(record, [record], at(9))
+    direct = rule_version(record, [record], at(9))
     assert (len(direct.changes), direct.generation) == (1, None)

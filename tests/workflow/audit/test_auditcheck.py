@@ -9,8 +9,9 @@ import pytest
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.insight.audit.packs import records_of_change, rules_on
+from lockflight.insight.audit.packs import records_of_change
 from lockflight.insight.audit.population import recorded_changes
+from lockflight.insight.audit.rule_versions import rules_on
 from lockflight.policy.audit import chain
 from lockflight.policy.audit.chain import Flaw
 from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare

@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import API_VERSION
-from lockflight.insight.audit.packs import rules_on
+from lockflight.insight.audit.rule_versions import rules_on
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.backup.format import backup_path
 from lockflight.policy.audit.backup.orders import SNAPSHOT, OrderState

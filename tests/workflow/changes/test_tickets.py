@@ -10,7 +10,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
-from lockflight.insight.audit import queries as audit_view
+from lockflight.insight.audit import rows as audit_view
 from lockflight.insight.audit.population import recorded_changes, unused_tickets
 from lockflight.insight.changes import view as change_view
 from lockflight.policy.audit.backup.orders import OrderState

@@ -7,7 +7,7 @@ from datetime import UTC
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.insight.audit.queries import record_row
+from lockflight.insight.audit.rows import record_row
 from lockflight.workflow.notifications.requests import decisions
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company, beginning, live

@@ -4,7 +4,7 @@ import json
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.audit.queries import basis
+from lockflight.insight.audit.rows import basis
 from lockflight.workflow.notifications.requests import decisions
 from tests.asking import requests_of
 from tests.unit.cli.fakes import FakeApi, run

@@ -13,7 +13,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.identities import Identities
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.handlers.controller import reconcile
-from lockflight.insight.audit.packs import rule_version, rules_on
+from lockflight.insight.audit.rule_versions import rule_version, rules_on
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.common.digests import content_digest
 from lockflight.policy.rules.approved_versions import changes_since_approval

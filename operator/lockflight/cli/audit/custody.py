@@ -11,6 +11,7 @@ from lockflight.cli.audit.options import TIERS, archive_options, chosen_tier, qu
 from lockflight.cli.commands import Command
 from lockflight.cli.options import root_option
 from lockflight.insight.audit import queries as trail_view
+from lockflight.insight.audit.rows import describe_finding, finding_data
 from lockflight.insight.supply_chain import view
 from lockflight.insight.supply_chain.report import Custody
 from lockflight.operations.audit.reports import custody_report
@@ -40,13 +41,13 @@ def custody(
     report = custody_report(app, root, scope, archive)
     chain, findings = report.custody(), report.period.findings
     statement = trail_view.statement(report.changes, report.period, scope.begin, scope.end, scope.tier)
-    problems = [": ".join(filter(None, (each.flaw.value, each.record, each.message))) for each in findings]
+    problems = list(map(describe_finding, findings))
     if app.output == "csv":
         click.echo(report.custody_csv(chain).encode(), nl=False)
         for text in (view.summary(chain), statement, *problems):
             note(text)
     elif app.as_data:
-        trail = [{"flaw": each.flaw.value, "record": each.record, "message": each.message} for each in findings]
+        trail = list(map(finding_data, findings))
         result = {"complete": not findings, "failure": chain.failure or None, "statement": statement, "findings": trail}
         output.show_data(app, {**scope.data(), **result, **view.as_data(chain)})
     else:

@@ -27,10 +27,23 @@ from lockflight.cli.options import environment_option, parse_time, root_option
 from lockflight.insight.approvals.ratifications import Ratification, Ratifications
 from lockflight.insight.audit import queries as view
 from lockflight.insight.audit.chain_survey import ChainSurvey
-from lockflight.insight.audit.packs import records_of_change, rule_version, rules_on
+from lockflight.insight.audit.packs import records_of_change
 from lockflight.insight.audit.population import HEADERS, hands_in, people_in, unused_tickets, without_ticket
 from lockflight.insight.audit.queries import left
 from lockflight.insight.audit.record_choice import about_change, about_rules
+from lockflight.insight.audit.rows import (
+    RECORD_HEADERS,
+    RULE_HEADERS,
+    basis,
+    describe_finding,
+    edits_and_ends,
+    finding_data,
+    population_table,
+    record_row,
+    rule_row,
+    ticket_exceptions,
+)
+from lockflight.insight.audit.rule_versions import rule_version, rules_for, rules_on
 from lockflight.insight.changes.record import describe_approvers, with_holds
 from lockflight.insight.changes.view import fact_of
 from lockflight.insight.common.wording import short
@@ -121,7 +134,7 @@ def verify(
             app,
             {
                 "stacks": [view.chain(result) for result in checked],
-                "findings": [_finding(f) for f in findings],
+                "findings": list(map(finding_data, findings)),
                 "pending": [{"stack": stack, "message": message} for stack, message in pending.items()],
                 **({"acceptedLosses": lost} if lost else {}),
             },
@@ -133,7 +146,7 @@ def verify(
         ]
         output.show_table(output.table(("Stack", "Records", "From", "To", "Head", "Findings"), rows))
         for finding in findings:
-            output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
+            output.line(describe_finding(finding))
         for stack, message in pending.items():
             output.line(f"Pending: {stack} is new, and {message}")
         for result in checked:
@@ -181,10 +194,10 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
     report = audit_report(app, root, view.Scope(begin, finish, tier), archive)
     recorded, rows = report.period, report.changes
     statement = view.statement(rows, recorded, begin, finish, tier)
-    table = output.table(*view.population_table(rows), whole_words=True)
+    table = output.table(*population_table(rows), whole_words=True)
     unused = unused_tickets(recorded.records, begin, finish, tier)
-    exceptions = list(view.ticket_exceptions(rows, unused))
-    problems = [": ".join(filter(None, (f.flaw.value, f.record, f.message))) for f in recorded.findings]
+    exceptions = list(ticket_exceptions(rows, unused))
+    problems = list(map(describe_finding, recorded.findings))
     if app.output == "csv":
         click.echo(report.csv().encode(), nl=False)
         for text in (*exceptions, statement, *problems):
@@ -206,7 +219,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
                 "verifiedUpTo": recorded.verified_up_to and f"{recorded.verified_up_to:%Y-%m-%dT%H:%M:%SZ}",
                 "statement": statement,
                 "stacks": [view.chain(result) for result in recorded.checked],
-                "findings": [_finding(f) for f in recorded.findings],
+                "findings": list(map(finding_data, recorded.findings)),
             },
         )
     else:
@@ -330,14 +343,14 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
         output.line(f"Ratified by: {ratification.cell}" if ratification.ratifiers else ratification.sentence)
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
     _show_account(app, change, described, changes, zone, [each.spec for each in of_stack])
-    output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))
-    if described and (lines := list(view.edits_and_ends(described.change, [each.spec for each in of_stack], zone))):
+    output.show_table(output.table(RECORD_HEADERS, [record_row(r, zone, ratifications) for r in matching]))
+    if described and (lines := list(edits_and_ends(described.change, [each.spec for each in of_stack], zone))):
         output.heading("Edits, and how decisions have ended")
         for text in lines:
             output.line(text, 2)
     for applied in (r for r in matching if r.spec.action is AuditAction.APPLIED):
         output.heading(f"Basis of {applied.spec.subject.name} ({applied.metadata.name})")
-        for text in view.basis(applied, ratifications):
+        for text in basis(applied, ratifications):
             output.line(text, 2)
     _noted({app.namespace: chains.get(app.namespace, [])})
 
@@ -389,8 +402,9 @@ def rules(app: App, environment: str, day: str, root: str, archive: Archive | No
     instant = parse_time(day, last=True)
     trail = read_trail(app, root, archive, (app.namespace,), about_rules, subjects=(), until=instant)
     chains = _noting_left_out(trail)
+    own = {stack: chains.get(stack, []) for stack in (app.namespace, root)}
     # The last record of a rule may only be in the archive.
-    lacking = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))}, end=instant)
+    lacking = left(own, end=instant)
     missing_records = [f"{each.record} {each.message}" for each in trail.unreadable if each.flaw is Flaw.GAP]
     missing_records += (each.message for each in lacking if each.flaw is Flaw.NOT_COMPARED)
     if missing_records:
@@ -398,21 +412,18 @@ def rules(app: App, environment: str, day: str, root: str, archive: Archive | No
         raise CliError(msg)
     for loss in lacking:
         note(f"rules may be missing or outdated, because {loss.message}")
-    rule_versions = rules_on(
-        (r for stack in dict.fromkeys((app.namespace, root)) for r in chains.get(stack, [])), instant
-    )
-    in_force = view.rules_for(rule_versions, root, app.namespace, environment)
+    all_records = [r for chain in own.values() for r in chain]
+    in_force = rules_for(rules_on(all_records, instant), root, app.namespace, environment)
     if not in_force:
         until = f"{instant:%Y-%m-%dT%H:%M:%SZ}"
         msg = f"there is no audit record of environment {environment} in {app.namespace} before {until}"
         raise NotFoundError(msg)
-    all_records = [r for stack in dict.fromkeys((app.namespace, root)) for r in chains.get(stack, [])]
     versions = [rule_version(record, all_records, instant) for record in in_force]
     if app.as_data:
         output.show_data(app, [{**rule_version.record.spec.dump(), **rule_version.data()} for rule_version in versions])
         return
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
-    output.show_table(output.table(view.RULE_HEADERS, [view.rule_row(one, zone) for one in versions]))
+    output.show_table(output.table(RULE_HEADERS, [rule_row(one, zone) for one in versions]))
     for one in versions:
         if one.changes:
             output.line(f"Changes in version {one.generation} of {one.name}:")
@@ -429,10 +440,6 @@ def _noted(chains: Mapping[str, Sequence[AuditRecord]]) -> None:
 
 def _with_left(text: str, chains: Mapping[str, Sequence[AuditRecord]], stack: str) -> str:
     return "; ".join([text, *(finding.message for finding in left({stack: chains.get(stack, [])}))])
-
-
-def _finding(finding: Finding) -> dict[str, str]:
-    return {"flaw": finding.flaw.value, "record": finding.record, "message": finding.message}
 
 
 _all = click.option("--all", "everything", is_flag=True, help="Apply to all stacks.")
@@ -518,7 +525,7 @@ def restore(
     survey.losses = ()
     findings = [*unreadable, *survey.flaws()]
     for finding in findings:
-        output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
+        output.line(describe_finding(finding))
     if findings or survey.last is None:
         msg = f"the archive does not contain a complete chain of {stack}, so the trail cannot be continued from it"
         advice = "copy back what is missing, or run lockflight restore, which can accept a loss (docs/backup.md)"

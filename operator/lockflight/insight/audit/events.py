@@ -10,7 +10,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.promotion import Action, Phase
 from lockflight.insight.approvals.ratifications import Ratifications
 from lockflight.insight.audit.population import RecordedChange, describe_approval
-from lockflight.insight.audit.queries import describe_outcome, record_row
+from lockflight.insight.audit.rows import describe_outcome, record_row
 from lockflight.insight.common.wording import Fact, short
 from lockflight.insight.promotions.headline import Tone
 from lockflight.policy.approvals.ratifications import RATIFIED, REFUSED, VOID_WITHDRAWAL, describe_decision

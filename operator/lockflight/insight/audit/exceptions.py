@@ -24,7 +24,8 @@ from lockflight.insight.audit.population import (
     unused_tickets,
     without_ticket,
 )
-from lockflight.insight.audit.queries import Scope, describe_outcome, ticket_exceptions
+from lockflight.insight.audit.queries import Scope
+from lockflight.insight.audit.rows import describe_outcome, ticket_exceptions
 from lockflight.insight.changes.abandoned_debts import abandoned_debts
 from lockflight.insight.common.wording import Fact
 from lockflight.policy.approvals.counted import decider, people_behind

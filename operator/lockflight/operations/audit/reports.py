@@ -25,6 +25,7 @@ from lockflight.insight.audit.overview import Completeness, SharedRecords, audit
 from lockflight.insight.audit.population import RecordedChange, recorded_changes
 from lockflight.insight.audit.pruned import overlaps
 from lockflight.insight.audit.record_choice import Choice, about_changes, about_tier
+from lockflight.insight.audit.rows import population_sheet
 from lockflight.insight.changes.record import change_record
 from lockflight.insight.common.document import Document
 from lockflight.insight.supply_chain import view as custody_view
@@ -247,7 +248,7 @@ def _checked_period(  # noqa: PLR0913
 
 def population_csv(changes: Iterable[RecordedChange], ratifications: Ratifications | None, completeness: str) -> str:
     """The changes of a period for a spreadsheet."""
-    headers, rows = view.population_sheet(list(changes), ratifications or Ratifications(), completeness)
+    headers, rows = population_sheet(list(changes), ratifications or Ratifications(), completeness)
     return write_table(headers, (["" if cell == "-" else cell for cell in row] for row in rows))
 
 

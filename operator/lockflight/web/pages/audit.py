@@ -18,7 +18,7 @@ from lockflight.insight.audit import queries as view
 from lockflight.insight.audit.change_records import ALWAYS
 from lockflight.insight.audit.events import event, grounds
 from lockflight.insight.audit.exceptions import figures
-from lockflight.insight.audit.packs import records_of_change, rule_version, rules_on
+from lockflight.insight.audit.packs import records_of_change
 from lockflight.insight.audit.population import (
     HEADERS,
     count_by_kind,
@@ -29,6 +29,8 @@ from lockflight.insight.audit.population import (
 )
 from lockflight.insight.audit.pruned import archived_before
 from lockflight.insight.audit.record_choice import Choice, about_change, about_rules
+from lockflight.insight.audit.rows import basis, describe_outcome, edits_and_ends
+from lockflight.insight.audit.rule_versions import rule_version, rules_for, rules_on
 from lockflight.insight.changes.record import with_holds
 from lockflight.insight.common.document import Table
 from lockflight.insight.common.wording import Fact
@@ -127,7 +129,7 @@ def _contents(visit: Visit, report: AuditReport) -> dict[str, Any]:
         "page": _page(visit, lists.get(asked, report.changes)),
         "comparison_headers": view.COMPARISON_HEADERS,
         "comparisons": list(view.comparison_rows(report.period)),
-        "outcome": view.describe_outcome,
+        "outcome": describe_outcome,
     }
 
 
@@ -176,7 +178,7 @@ async def change(visit: Visit) -> web.Response:
         title=f"Who approved {name}",
         stack=stack,
         name=name,
-        outcome=view.describe_outcome,
+        outcome=describe_outcome,
         command=f"lockflight -n {stack} audit show {name}",
         **await visit.site.workers.trail(partial(_story, visit, related, found.missing, stack, name)),
     )
@@ -215,9 +217,9 @@ def _story(
         "done": done,
         "taken_back": describe_taken_back((each.afterward for each in done), visit.zone, visit.now),
         "recorded": _recorded(visit, described) if described else None,
-        "ends": list(view.edits_and_ends(described.change, [r.spec for r in related], visit.zone)) if described else [],
+        "ends": list(edits_and_ends(described.change, [r.spec for r in related], visit.zone)) if described else [],
         "events": [event(record, ratifications) for record in records],
-        "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
+        "starts": [(each, grounds(each), list(basis(each.record, ratifications))) for each in starts],
     }
 
 
@@ -242,7 +244,7 @@ async def rules(visit: Visit) -> web.Response:
     all_chains = (await _read(visit, stack, about_rules, subjects=())).chains
     chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
     records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
-    rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)
+    rule_records = rules_for(rules_on(records, end), visit.site.root, stack, name)
     versions = [rule_version(record, records, end) for record in rule_records]
     return visit.page(
         "audit_rules.html",

@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Meta
 from lockflight.api.environment import Environment, EnvironmentSpec
-from lockflight.insight.audit.packs import rule_version
+from lockflight.insight.audit.rule_versions import rule_version
 from lockflight.insight.rules.rule import replaced_spec, settings_between
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from lockflight.policy.audit.events import RulesChanged

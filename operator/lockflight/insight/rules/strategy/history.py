@@ -7,7 +7,7 @@ from typing import Any, Final
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import counted
 from lockflight.api.models import RULE_MODELS
-from lockflight.insight.audit.packs import rule_version, versions_that_took_effect
+from lockflight.insight.audit.rule_versions import rule_version, versions_that_took_effect
 from lockflight.insight.common.document import Block, Heading, table, text
 from lockflight.insight.rules.process.rules import RuleKey
 from lockflight.insight.rules.rule import replaced_spec, settings_between, without_edit
