@@ -33,6 +33,7 @@ MODULES = (
     "policy/audit/retention/*.py",
     # What tells an auditor that the records are complete.
     "insight/audit/packs.py",
+    "insight/audit/rule_versions.py",
     "insight/audit/chain_survey.py",
     "insight/supply_chain/offline.py",
     "policy/audit/archive.py",
