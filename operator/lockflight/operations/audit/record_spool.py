@@ -3,7 +3,8 @@
 A parsed record takes about 25 KB, and the stand-in for one on the spool half a kilobyte.
 """
 
-import json
+import io
+import pickle
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,13 +13,12 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple, Self, cast
 
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.api.schema import read_json
 from lockflight.memory import MIB
 from lockflight.memory.spool import Spool
 from lockflight.operations.common.errors import CliError
 
 _PARSED_BYTES: Final = MIB
-"""Records stay parsed in memory until their JSON adds up to this size."""
+"""Records stay parsed in memory until their stored form adds up to this size."""
 _RECENT: Final = 16
 
 
@@ -38,20 +38,31 @@ class RecordSpool:
     def __init__(self) -> None:
         spool = self._spool = Spool()
         self._size = 0
-        self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate(read_json(spool.get(place))))
+        self.facts = lru_cache(_RECENT)(lambda place: next(_unpacked(spool.get(place))))
+        self.load = lru_cache(_RECENT)(lambda place: [*_unpacked(spool.get(place))][-1])
 
     def put(self, record: AuditRecord) -> AuditRecord:
         """Return the record, or a stand-in that reads like it, and that ``whole`` turns back. Raises CliError."""
-        try:
-            content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
-        except ValueError:
-            # Only the slower way writes half of a surrogate pair.
-            content = json.dumps(record.dump()).encode()
+        content = _packed(record)
         self._size += len(content)
         if self._size <= _PARSED_BYTES:
             return record
         with using_temporary_files():
             return cast("AuditRecord", _ShelvedRecord(record, _ShelvedSpec(record, self, self._spool.put(content))))
+
+
+def _packed(record: AuditRecord) -> bytes:
+    """The facts come first, because most readers need nothing else. The record then only refers to them."""
+    pickler = pickle.Pickler(content := io.BytesIO())
+    pickler.dump(record.spec.facts)
+    pickler.dump(record)
+    return content.getvalue()
+
+
+def _unpacked(content: bytes) -> Iterator[Any]:
+    unpickler = pickle.Unpickler(io.BytesIO(content))  # noqa: S301  this process wrote it to a file without a name
+    yield unpickler.load()
+    yield unpickler.load()
 
 
 def whole(record: AuditRecord) -> AuditRecord:
@@ -87,8 +98,12 @@ class _ShelvedSpec:
     def instant(self) -> datetime:
         return datetime.fromisoformat(self.at)
 
+    @property
+    def facts(self) -> dict[str, Any]:
+        return cast("dict[str, Any]", self._record_spool.facts(self._place))
+
     def load(self) -> AuditRecord:
-        return self._record_spool.load(self._place)
+        return cast("AuditRecord", self._record_spool.load(self._place))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.load().spec, name)

@@ -27,7 +27,7 @@ from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.insight.audit.chain_survey import ChainSurvey, MissingRecords
 from lockflight.insight.audit.packs import joined_records
@@ -354,6 +354,9 @@ def _in_cluster(
         if subjects is not None and stack_of_record(name) in begun and _is_about_other(item, subjects):
             continue
         begun.add(stack_of_record(name))
+        # Whoever verifies one stack is sent the records of all.
+        if wanted and stack_of_record(name) not in wanted and text_at(item, "spec", "stack") not in wanted:
+            continue
         try:
             record = AuditRecord.model_validate(item)
         except ValidationError as error:
