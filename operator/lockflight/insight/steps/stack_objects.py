@@ -184,11 +184,8 @@ class StackObjects:
 
     def promotions(self, release: str, environment: str) -> list[Promotion]:
         """Promotions of the release to the environment."""
-        return [
-            p
-            for p in self.store.list(Promotion, self.stack)
-            if (p.spec.release_ref.name, p.spec.environment_ref.name) == (release, environment)
-        ]
+        of_release = self.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, self.stack, release)
+        return [p for p in of_release if p.spec.environment_ref.name == environment]
 
     def open_promotion(self, release: str, environment: str) -> Promotion | None:
         """The promotion of the release to the environment that has not ended."""

@@ -80,7 +80,8 @@ class Store:
         self._by_uid: dict[str, Promotion] = {}
         self._deleted: deque[str] = deque(maxlen=_MAX_DELETED)
         self._reads = Reads()
-        self._sharing = Sharing(Boarded, Chart, Condition, Evidence, Obstacle, Ref, ResolvedComponent, Source)
+        self._sharing: Sharing | None = None
+        """It takes longer than storing does, so only a store that lasts has it."""
         self.unreadable_objects: dict[Key, str] = {}
         """Objects that do not parse, and why. Gates that refer to them stay closed."""
         self.unreadable_status: dict[Key, UnreadableStatus] = {}
@@ -94,7 +95,7 @@ class Store:
         previous = bucket.get(key.name)
         if previous is None or not _same(previous, obj):
             stored = bucket[key.name] = _trimmed(obj)
-            if isinstance(stored, Release) or _has_ended(stored):
+            if self._sharing and (isinstance(stored, Release) or _has_ended(stored)):
                 self._sharing.share(stored)
             self._index(previous, stored)
             self._listed.pop(key.kind, None)
@@ -443,6 +444,7 @@ class LiveStore(Store):
 
     def __init__(self) -> None:
         super().__init__()
+        self._sharing = Sharing(Boarded, Chart, Condition, Evidence, Obstacle, Ref, ResolvedComponent, Source)
         self._told: Listener | None = None
         self._namespace_told: NamespaceListener | None = None
 
