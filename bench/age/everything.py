@@ -56,7 +56,8 @@ def time_commands(hub: Hub, uses: Iterable[Use]) -> Iterator[Row]:
         if use.after:
             kind, name, phase = use.after.split()
             until(lambda: hub.status(kind, name).get("phase") == phase, use.after, PATIENCE, pause=1)  # noqa: B023
-        command = (*LOCKFLIGHT, *_IN_STACK, *shlex.split(use.text.format_map(_blanks(hub))), "--yes")
+        arguments = shlex.split(use.text.format_map(_blanks(hub)))
+        command = (*LOCKFLIGHT, *_IN_STACK, *arguments, *(["--yes"] if use in WRITING else []))
         environment = hub.cluster.env_for(use.person) | hub.python_env
         with timed_programs() as cost:
             done = subprocess.run(command, env=environment, input="", capture_output=True, text=True, check=False)

@@ -118,7 +118,7 @@ class Hub:
             "settings": {"plainHttpRegistries": [self.cluster.registry]},
             "guard": {"platforms": [] if self.cluster.real_node else ["KWOK"]},
             "archive": {"kind": "Directory", "directory": {"claimName": "archive"}, "clusterDays": cluster_days},
-            "people": {"backupOperators": petra},
+            "people": {"backupOperators": petra, "legal": petra},
             "web": {"enabled": True, "address": f"https://{WEB_HOST}"},
         }
         if retains:

@@ -37,8 +37,7 @@ NOT_TIMED = {
 _RUNNING, _LIVE = "svc0-1.14.0", "svc0-1.14.0-production"
 _RELEASE, _CHANGE = f"lfrel {_RUNNING}", f"lfchg {_LIVE}"
 _ENVIRONMENTS, _RULES = "environments.lockflight.dev", "environments.lockflight.dev -A"
-_ALL_RECORDS = "auditrecords -n lockflight-system"
-_RECORDS = f"{_ALL_RECORDS} -l lockflight.dev/stack=team0"
+_RECORDS = "auditrecords -n lockflight-system -l lockflight.dev/stack=team0"
 _FINDINGS = (0, 1)
 """A check has done its work whatever it finds."""
 
@@ -67,7 +66,7 @@ READING = (
     Use("audra", "report process", _RULES),
     Use("audra", f"report release {_RUNNING}", _RELEASE),
     Use("audra", f"audit show {_LIVE}", _CHANGE),
-    Use("audra", "audit rules --env production --on {today}", _RULES),
+    Use("audra", "audit rules --env production --on {today} --archive {archive}", _RULES),
     Use("audra", "audit verify", _RECORDS, codes=_FINDINGS),
     Use("audra", "audit population --from {first} --to {last} --tier Production", _RECORDS, codes=_FINDINGS),
     Use("audra", "audit overview {quarter}", _RECORDS),
@@ -95,7 +94,7 @@ _WHY = "--reason Benchmark"
 _ASSESSED = "--assessment Tried --security-impact none"
 _INCIDENT = "--env production --incident INC-1"
 _NEW, _FAILING = "svc0-2.0.0", "svc9-2.0.0"
-_CREATE = "release create --version 2.0.0 --chart {oci} --plain-http --branch main {evidence}"
+_CREATE = "release create --version 2.0.0 --chart {oci} --branch main {evidence}"
 _PLANNED = "lfchg planned"
 _VERIFYING = "AwaitingVerification"
 
@@ -133,17 +132,17 @@ WRITING = (
     Use("jo", f"change hold planned {_WHY}", _PLANNED),
     Use("jo", "change unhold planned", _PLANNED),
     Use("maya", f"freeze now --application svc6 --override cab --name outage {_WHY}", "freezewindows"),
-    Use("maya", "freeze correct outage --future svc6", "freezewindows"),
+    Use("petra", "freeze correct outage --future svc6", "freezewindows"),
     Use("jo", f"change override planned --freeze outage {_WHY}", _PLANNED),
-    Use("maya", f"freeze lift outage {_WHY}", "freezewindows"),
+    Use("petra", f"freeze lift outage {_WHY}", "freezewindows"),
     Use("alice", "rule approve freezewindow/outage --role cab", "freezewindows"),
     Use("alice", "rule withdraw freezewindow/outage --role cab", "freezewindows"),
     Use("alice", "process approve --role cab", _RULES),
     Use("bob", "rule reject freezewindow/outage --role cab --comment No", "freezewindows"),
+    Use("jo", f"abort svc6-1.15.0-production {_WHY}", _RELEASE),
     Use("jo", f"change cancel planned {_WHY}", _PLANNED),
     Use("jo", "change reopen planned", _PLANNED, "changerequest planned Canceled"),
     Use("bob", "reject planned-2 --role cab --comment No", _PLANNED),
-    Use("jo", f"abort svc6-1.15.0-production {_WHY}", _RELEASE),
     Use("maya", f"hold svc7-1.15.0 {_WHY}", _RELEASE),
     Use("maya", "unhold svc7-1.15.0", _RELEASE),
     Use("jo", "train promote --env production", "lfrel"),
@@ -156,19 +155,25 @@ WRITING = (
     Use("maya", f"train move --to {{later}} {_WHY}", "lfrel"),
     Use("jo", f"train rollback {_WHY}", "lfrel"),
     Use("dora", "train review --summary Fine", "lfrel"),
-    Use("dora", "change review urgent --outcome Successful --summary Fine", _CHANGE, "changerequest urgent Review"),
+    Use(
+        "dora",
+        "change review urgent --outcome Successful --summary Fine --security-impact none",
+        _CHANGE,
+        "changerequest urgent Review",
+    ),
     Use("jo", "bring-back svc1", _RELEASE),
     Use("admin", f"guard open team0-production {_WHY}", "namespaces"),
     Use("gus", "kubectl -n team0-production set image deployment/svc0-app *=other", ""),
     Use("admin", "guard close team0-production", "namespaces"),
     Use("jo", "change regularize {unauthorized} --incident INC-1", _CHANGE),
+    Use("jo", f"change new --release svc0-1.15.0 --env production --name overwrite {_ASSESSED} {{schedule}}", _RELEASE),
+    Use("jo", "drift accept --env production --change overwrite", _ENVIRONMENTS),
     Use("jo", "drift revert svc0 --env production", _ENVIRONMENTS),
-    Use("jo", "drift accept --env production --change urgent", _ENVIRONMENTS),
     Use("admin", "release restore {archived} --archive {archive}", _RELEASE),
-    Use("admin", f"audit hold team0 {_WHY}", "namespaces"),
-    Use("admin", "audit unhold team0", "namespaces"),
+    Use("petra", f"audit hold team0 {_WHY}", "namespaces"),
+    Use("petra", "audit unhold team0", "namespaces"),
     Use("petra", "backup --timeout 15m", "lfrel,lfpromo,lfchg -A"),
-    Use("admin", "audit accept-loss --timeout 15m", _ALL_RECORDS),
+    Use("admin", "audit accept-loss --timeout 15m", _RECORDS),
 )
 """One story, beside the operator. What kubectl does in it is not timed."""
 
@@ -192,8 +197,8 @@ PAGES = tuple(
         ("/calendar.ics", "releasecalendars -A"),
         ("/trains", "lfrel -A"),
         ("/trains/promote?env=production", "lfrel -A"),
-        ("/delivery", _ALL_RECORDS),
-        ("/audit", _ALL_RECORDS),
+        ("/delivery?stack=team0", _RECORDS),
+        ("/audit?stack=team0&quarter={quarter}", _RECORDS),
         (f"/audit/changes/team0/{_LIVE}", _CHANGE),
         ("/audit/rules/team0/production", _RULES),
         ("/audit/changes.csv?stack=team0&tier=Production", _RECORDS),
