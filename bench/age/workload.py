@@ -95,6 +95,7 @@ _ASSESSED = "--assessment Tried --security-impact none"
 _INCIDENT = "--env production --incident INC-1"
 _NEW, _FAILING = "svc0-2.0.0", "svc9-2.0.0"
 _CREATE = "release create --version 2.0.0 --chart {oci} --branch main {evidence}"
+_REVIEW = "change review urgent --outcome Successful --summary Fine --security-impact none"
 _PLANNED = "lfchg planned"
 _VERIFYING = "AwaitingVerification"
 

@@ -263,7 +263,7 @@ def test_the_records_are_read_once_more_for_a_deployment_that_has_none() -> None
 
 
 def test_records_beyond_the_first_megabyte_are_read_from_a_file(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 1000)
+    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 2000)
     put = record_spool.RecordSpool().put
     first, _, last = map(put, OWN)
     assert first is OWN[0]

@@ -377,11 +377,28 @@ def recorded_changes(
 
     What ran before one of the ``missing`` records is not known to run after it.
     """
-    ordered = sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
-    context = _Context(ordered, missing)
-    tickets = _Tickets(ordered)
-    rows = (tickets.added_to(row) for r in ordered if start <= _happened_at(r) < end for row in context.rows(r))
+    rows = _rows(records, missing, lambda record: start <= _happened_at(record) < end)
     return tuple(_joined(row for row in rows if tier is None or row.tier in (None, tier)))
+
+
+def done_under(
+    change: tuple[str, str], records: Iterable[AuditRecord], missing: Sequence[AuditRecordSpec]
+) -> list[RecordedChange]:
+    """Those of the ``recorded_changes`` that belong to the change with this namespace and name."""
+    rows = _rows(records, missing, lambda record: not (start := Applied.at(record.spec)) or start.change_key == change)
+    return [row for row in _joined(rows) if row.change_key == change]
+
+
+def _rows(
+    records: Iterable[AuditRecord], missing: Sequence[AuditRecordSpec], is_listed: Callable[[AuditRecord], bool]
+) -> Iterator[RecordedChange]:
+    ordered = _in_order(records)
+    context, tickets = _Context(ordered, missing), _Tickets(ordered)
+    return (tickets.added_to(row) for record in filter(is_listed, ordered) for row in context.rows(record))
+
+
+def _in_order(records: Iterable[AuditRecord]) -> list[AuditRecord]:
+    return sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
 
 
 def without_ticket(changes: Iterable[RecordedChange]) -> tuple[RecordedChange, ...]:
@@ -393,7 +410,7 @@ def unused_tickets(
     records: Iterable[AuditRecord], start: datetime, end: datetime, tier: str | None = None
 ) -> tuple[tuple[AuditRecord, RecordedTicket], ...]:
     """The tickets that were approved in [start, end) and under which nothing was carried out, with that record."""
-    ordered = sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
+    ordered = _in_order(records)
     if not any(map(_approves_ticket, ordered)):
         return ()
     context, tickets = _Context(ordered), _Tickets(ordered)

@@ -85,13 +85,13 @@ _subject = lru_cache(256)(_Subject)
 class _ShelvedSpec:
     """Has the fields by which records are sorted and found. Any other is read from the file."""
 
-    __slots__ = ("_place", "_record_spool", "action", "at", "by", "key", "sequence", "stack", "subject")
+    __slots__ = ("_place", "_record_spool", "action", "at", "by", "hash", "key", "sequence", "stack", "subject")
 
     def __init__(self, record: AuditRecord, record_spool: RecordSpool, place: int) -> None:
         spec, subject = record.spec, record.spec.subject
         self._record_spool, self._place = record_spool, place
         self.stack, self.sequence, self.at, self.action = sys.intern(spec.stack), spec.sequence, spec.at, spec.action
-        self.by, self.key = spec.by and sys.intern(spec.by), sys.intern(spec.key)
+        self.by, self.key, self.hash = spec.by and sys.intern(spec.by), sys.intern(spec.key), spec.hash
         self.subject = _subject(sys.intern(subject.kind), sys.intern(subject.namespace), subject.name, subject.uid)
 
     @property

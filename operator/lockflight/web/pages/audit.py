@@ -15,7 +15,6 @@ from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.approvals.ratifications import Ratifications
 from lockflight.insight.audit import queries as view
-from lockflight.insight.audit.change_records import ALWAYS
 from lockflight.insight.audit.events import event, grounds
 from lockflight.insight.audit.exceptions import figures
 from lockflight.insight.audit.packs import records_of_change
@@ -24,8 +23,8 @@ from lockflight.insight.audit.population import (
     count_by_kind,
     describe_approval,
     describe_taken_back,
+    done_under,
     people_in,
-    recorded_changes,
 )
 from lockflight.insight.audit.pruned import archived_before
 from lockflight.insight.audit.record_choice import Choice, about_change, about_rules
@@ -199,7 +198,7 @@ def _story(
         advice = f" For earlier records, run: lockflight -n {stack} audit show {name} --archive ARCHIVE"
         problem = f"The audit trail in the cluster says nothing about change {name} in {stack}."
         raise web.HTTPNotFound(text=problem + (advice if archived_before(related, stack) else ""))
-    done = [each for each in recorded_changes(related, *ALWAYS, missing=missing) if each.change_key == (stack, name)]
+    done = done_under((stack, name), related, missing)
     own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
     uids = dict.fromkeys(spec.subject.uid for spec in own)
     starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
