@@ -7,9 +7,11 @@ from collections.abc import Iterable
 
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Meta
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import is_edit_rejected
 from lockflight.api.in_force import has_edit
 from lockflight.api.models import Rule
+from lockflight.api.releasecalendar import ReleaseCalendar
 
 
 def editor_since(meta: Meta, generation: int | None, editors: Iterable[str]) -> str | None:
@@ -34,6 +36,6 @@ def has_open_edit(rule: Rule) -> bool:
     return has_edit(rule) and rejection_of(rule) is None
 
 
-def has_stopping_edit(rule: Rule) -> bool:
+def has_stopping_edit(rule: FreezeWindow | ReleaseCalendar) -> bool:
     """Whether what an edit forbids or delays counts already. It does until a role that governs the rule rejects it."""
     return has_edit(rule) and not is_edit_rejected(rule.status, rule.metadata.generation)
