@@ -12,8 +12,10 @@ from lockflight.insight.promotions.headline import Headline, Tone
 from lockflight.insight.promotions.progress import steps
 from lockflight.insight.promotions.view import logs
 from lockflight.ports.errors import RefusedError
+from lockflight.ports.helm import Rendered
 from lockflight.ports.kubernetes import JobResult
 from lockflight.workflow.promotions.failure_log import LOG_LIMIT, log_tail
+from tests.fakes.helm import rendering
 from tests.workflow.terminal import run_as
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
@@ -80,6 +82,14 @@ async def test_values_of_secrets_are_not_shown_in_a_log(fake: FakeWorld) -> None
     row = await verified(fake, JOB, valuesFrom=[{"kind": "Secret", "name": "given"}])
     assert "correct-horse" not in str(row["log"])
     assert str(row["log"]).startswith("connecting with ")
+
+
+async def test_a_password_that_the_chart_generates_is_not_shown_in_a_log(fake: FakeWorld) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "data": {"key": "Z3o4MVFrcDB4TQ=="}}
+    fake.helm._render = lambda job: Rendered((*rendering(job).objects, secret))
+    fake.helm.test_log = "connecting with gz81Qkp0xM"
+    row = await verified(fake, SMOKE["verification"][0])
+    assert row["log"] == "= payments-app\nconnecting with …"
 
 
 async def test_the_logs_of_helm_tests_name_their_release(fake: FakeWorld) -> None:

@@ -16,7 +16,7 @@ from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.health.failure_logs import stays_in_target
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import ReadsLogs
-from lockflight.workflow.targets.deployers.failure_log import ContainerLog, read_failure_log
+from lockflight.workflow.targets.deployers.failure_log import ContainerLog, read_failure_log, without_secrets
 from lockflight.workflow.targets.deployers.run import PlannedRun, Run, apply_options
 from lockflight.workflow.targets.deployers.start_problems import Awaited, read_start_problems
 
@@ -33,6 +33,18 @@ async def keep_log(run: Run, log: str, *, key: str, title: str) -> tuple[str, St
         await _store_in_target(run, key, f"{run.promotion.metadata.name}: {title}\n{text}\n")
         return "", StoredLog(target=run.namespace, secret_key=key)
     return "", None
+
+
+async def without_secrets_of_charts(run: PlannedRun, log: str) -> str:
+    """Mask what only Helm's storage knows, such as generated passwords. Returns nothing if that cannot be read."""
+    try:
+        for component in run.planned.plan.components if log else ():
+            approval = run.planned.approved.get(component.name)
+            if approval is None or any(obj.get("kind") == "Secret" for obj in approval.of(1).planned):
+                log = await without_secrets(run.deps, Awaited(run.namespace, component.helm_release), log, {})
+    except PortError:
+        return ""
+    return log
 
 
 def log_tail(log: str) -> str:

@@ -17,7 +17,7 @@ from lockflight.policy.promotions.waves import next_wave
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
-from lockflight.workflow.promotions.failure_log import keep_log
+from lockflight.workflow.promotions.failure_log import keep_log, without_secrets_of_charts
 from lockflight.workflow.targets.deployers.interrupted import record_repeated_hooks
 from lockflight.workflow.targets.deployers.run import Failure, PlannedRun, succeeded, with_causes
 from lockflight.workflow.targets.deployers.start_problems import Awaited
@@ -89,7 +89,8 @@ async def _run_until_passed(run: PlannedRun, check: Verification) -> _Result:
         if result.no_tests:
             return result
         message, key = run.shown(result.message), f"{run.application}.{check.name}"
-        log, stored = await keep_log(run, result.log, key=key, title=f"verification {check.name}")
+        log = await without_secrets_of_charts(run, result.log)
+        log, stored = await keep_log(run, log, key=key, title=f"verification {check.name}")
         earlier = f"{row.message}; " if row.message else ""
         if result.succeeded or row.attempt >= max_attempts or run.running.aborted.is_set():
             counted = f"attempt {row.attempt} of {max_attempts}" if max_attempts > 1 else ""

@@ -49,17 +49,18 @@ async def read_failure_log(
         if only_jobs and (not failing.belongs_to_job or failing.pod["metadata"].get("deletionTimestamp")):
             return None
         text = await target.container_log(namespace, failing.pod_name, failing.name, previous=failing.has_restarted)
-        secrets = [{"values": values_of(each)} for each in await _secrets(deps, awaited, failing.pod)]
-        return ContainerLog(container=failing, text=redact(text, secrets)) if text else None
+        text = await without_secrets(deps, awaited, text, failing.pod)
+        return ContainerLog(container=failing, text=text) if text else None
     return None
 
 
-async def _secrets(deps: Deps, awaited: Awaited, pod: Manifest) -> list[Manifest]:
-    """Return the Secrets whose values must be masked: the pod's, and the revision's, which may be deleted by now."""
+async def without_secrets(deps: Deps, awaited: Awaited, log: str, pod: Manifest) -> str:
+    """Mask the values of the pod's Secrets, and of the revision's, which may be deleted by now. Raises PortError."""
     namespace, names = awaited.namespace, dict.fromkeys(secrets_named_by(pod.get("spec")))
     secrets: list[Manifest] = []
     for name in names:
         # One at a time: a list would have all of Helm's storage.
         secrets += (await deps.target.live(namespace, [Ref("v1", "Secret", name)], pods=False)).objects.values()
     recorded = await newest_recorded(deps, awaited)
-    return secrets + [obj for obj in (recorded.objects if recorded else ()) if obj.get("kind") == "Secret"]
+    secrets += (obj for obj in (recorded.objects if recorded else ()) if obj.get("kind") == "Secret")
+    return redact(log, [{"values": values_of(each)} for each in secrets])
