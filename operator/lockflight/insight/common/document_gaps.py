@@ -146,7 +146,9 @@ def with_pruned_changes(environments: Iterable[Environment], since: datetime) ->
 def describe_absence(word: str, stack: str, name: str) -> str:
     """Say that a "release", "promotion", or "change" is not in the cluster, and how to look in the archive."""
     quoted = "RELEASE" if word == "promotion" else shlex.quote(name)
-    command = f"lockflight -n {stack} report {'change' if word == 'change' else 'release'} {quoted} {WITH_ARCHIVE}"
+    command = f"lockflight -n {stack} report release {quoted} --archive ARCHIVE"
+    if word == "change":
+        command = f"lockflight -n {stack} report change {quoted} --archive ARCHIVE"
     return f"The {word} {name} is not in the cluster. If it has moved to the archive, run: {command}"
 
 

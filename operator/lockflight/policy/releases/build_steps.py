@@ -105,7 +105,7 @@ def attest(release: Release, kind: str, *, is_signed: bool = False) -> NextStep:
         kind,
         f"attest {'signed ' if is_signed else ''}evidence {kind} of {meta.name}",
         release,
-        command=f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} {options}",
+        command=" ".join((f"lockflight -n {meta.namespace} attest {meta.name} --type {kind}", options)),
         kubectl=None if is_signed else _how_to_attest(release, kind),
     )
 
@@ -119,7 +119,9 @@ def replace_failure(release: Release, kind: str, account: str, *, is_signed: boo
         DELIVERY_TEAM,
         f"have {account} replace the failure of {kind}, but only if the test was wrong",
         release,
-        command=f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} {result} --reason WHY{reviewer}",
+        command=" ".join(
+            (f"lockflight -n {meta.namespace} attest {meta.name} --type {kind}", f"{result} --reason WHY{reviewer}")
+        ),
         kubectl=None if is_signed else _how_to_attest(release, kind, reason="WHY"),
     )
 

@@ -143,8 +143,8 @@ def _late_fix_note(release: Release) -> str:
 def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:
     """What people can do about the losses that hold the release back."""
     if includes := includes_options(undone):
-        create = create_release_command(release.metadata.namespace, release.spec.application)
-        return f"merge it, then create a new version with {create} {includes}{_late_fix_note(release)}"
+        create = " ".join((create_release_command(release.metadata.namespace, release.spec.application), includes))
+        return f"merge it, then create a new version with {create}{_late_fix_note(release)}"
     waiting = [each for each in undone if each.roles]
     roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
     accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"
