@@ -65,8 +65,9 @@ def test_only_the_types_of_events_look_into_the_facts_of_a_record():
         used = (each for each in ast.iter_child_nodes(node) if each is not getattr(node, "func", None))
         return any(isinstance(each, ast.Attribute) and each.attr == "facts" for each in used)
 
-    # The chain seals and hashes them, whatever they say.
-    assert _files_with(".facts", touches_them) == {"policy/audit/events.py", "policy/audit/chain.py"}
+    # The chain seals and hashes them, and the spool stores them, whatever they say.
+    without_reading = {"policy/audit/chain.py", "operations/audit/record_spool.py"}
+    assert _files_with(".facts", touches_them) == {"policy/audit/events.py", *without_reading}
 
 
 def test_what_people_write_has_one_reader():

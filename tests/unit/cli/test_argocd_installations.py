@@ -15,6 +15,7 @@ from lockflight.cli.app import App
 from lockflight.cli.main import cli
 from lockflight.cli.targets.adoption.command import _tool_objects
 from lockflight.insight.doctor.installations import installation_findings
+from lockflight.insight.doctor.survey import ToolTarget
 from lockflight.insight.targets.deployers.application_sets import application_sets
 from lockflight.insight.targets.deployers.objects import tool_objects
 from lockflight.policy.targets.deployers.argocd import APPLICATION
@@ -40,8 +41,10 @@ status:
 
 
 def findings(*, sets: Any = (), applications: Any = (), rbac: Any = (), tool: Any = TOOL) -> str:
-    objects = {APPLICATION: applications}
-    target = SimpleNamespace(stack="shop", environment="uat", namespace="shop-uat", tool=tool, objects=objects)
+    place = {"stack": "shop", "environment": "uat", "namespace": "shop-uat", "applications": (), "tool": tool}
+    target = ToolTarget(
+        **place, is_installed=True, is_recent=True, objects={APPLICATION: applications}, missing_rights=()
+    )
     found = installation_findings(SimpleNamespace(application_sets=sets, rbac=rbac), target)
     return "\n".join(f"{each.level}: {each.message}; {each.fix}" for each in found)
 
