@@ -61,6 +61,7 @@ async def test_delivery_figures_are_those_of_production(fake: FakeWorld) -> None
 async def test_the_drift_of_an_application_is_added_up_over_its_clusters(fake: FakeWorld) -> None:
     await regions(fake)
     await approved(fake)
+    await fake.advance(hours=2)
     fake.helm.mutate = scaled()
     await look(fake)
     assert (await gauges(fake))["drifted_fields"] == [(2, {**PROD, "application": "payments"})]
