@@ -11,7 +11,7 @@ from lockflight.handlers.controller import RESYNC_TURNS
 from lockflight.handlers.priority import RESTING, rank, rank_at_start
 from lockflight.work_queue import URGENT
 from lockflight.workflow.runtime.keys import Key
-from lockflight.workflow.runtime.store import Store
+from lockflight.workflow.runtime.store import LiveStore
 from tests.workflow.runtime.test_many_stacks import _resyncs_with
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
@@ -111,7 +111,7 @@ async def test_a_rollback_goes_first_with_its_release_and_change(aged: FakeWorld
 
 
 async def test_the_store_keeps_all_of_a_release_in_less_memory_than_parsing_takes(aged: FakeWorld) -> None:
-    raw, store = await aged.raw("Release", OLD), Store()
+    raw, store = await aged.raw("Release", OLD), LiveStore()
     copies = [json.dumps(raw | {"metadata": raw["metadata"] | {"name": f"copy-{number}"}}) for number in range(100)]
     tracemalloc.start()
     try:
