@@ -32,7 +32,7 @@ def next_steps(bank: Bank, application: str = "payments") -> dict[str, Any]:
 
 
 async def test_each_task_has_the_deadline_with_which_the_release_makes_its_train(monkeypatch) -> None:
-    monkeypatch.setattr(RoleHolders, "_rbac", lambda _: (BINDINGS, ROLES))
+    monkeypatch.setattr(RoleHolders, "_rbac", (BINDINGS, ROLES))
     bank = await opened("2026-12-21")
     release = await bank.build("payments", "2.4.0")
     # The result is due after three days. Changes for the last meeting before the train have to be raised by noon.
