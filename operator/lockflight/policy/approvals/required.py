@@ -21,6 +21,7 @@ from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
+from lockflight.policy.rules.long_sections import merged_section
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +166,8 @@ def merge_governance(own: Governance | None, base: Governance | None, refuse: Re
     if base is None:
         refuse("governance", "given", "absent unless the baseline of the tier sets it")
         return own
-    return Governance(approvals=merge_needs("governance.approvals", own.approvals, base.approvals, refuse))
+    approvals = merge_needs("governance.approvals", own.approvals, base.approvals, refuse)
+    return merged_section(Governance, "governance", refuse, approvals=approvals)
 
 
 def merge_needs(

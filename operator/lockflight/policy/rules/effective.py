@@ -37,6 +37,7 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.evidence import merge_trust, required_evidence
 from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_calendar
 from lockflight.policy.rules.environment_order import bypassed_environments
+from lockflight.policy.rules.long_sections import merged_section
 from lockflight.policy.rules.tightening import (
     DEFAULT_SEVERITIES,
     at_most,
@@ -117,7 +118,7 @@ def merge_baseline(
     base = TIER_DEFAULTS[tier]
     if baseline:
         base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
-    routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
+    routes = _merge_routes(spec.routes, base.routes, problems.refuse) if baseline else spec.routes
     merged = _merge_spec(spec, base, problems.refuse).with_fields(routes=routes).in_cluster(None)
     # The tier's default is All, too. But Any is only refused if the baseline itself sets require or promotesFrom.
     limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
@@ -229,12 +230,15 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, refuse: Refuse) ->
     )
 
 
-def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules | None:
+def _merge_routes(own: RouteRules | None, base: RouteRules | None, refuse: Refuse) -> RouteRules | None:
     """Return the routes that both permit. Extra ones are no error, because ``stack init`` cannot see the baseline."""
     if own is None or base is None:
         return base
     needs = base.replacement_approvals
-    return RouteRules(
+    return merged_section(
+        RouteRules,
+        "routes",
+        refuse,
         enabled=tuple(kind for kind in base.enabled if kind in own.enabled or not own.enabled),
         replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
         test_before_approval=False if own.test_before_approval is False else base.test_before_approval,
@@ -264,7 +268,10 @@ def _merge_entry(own: Entry | None, base: Entry | None, required: Sequence[str],
     if own is None or base is None:
         return own or base
     _refuse_laxer_entry(own, base, required, refuse)
-    return Entry(
+    return merged_section(
+        Entry,
+        "entry",
+        refuse,
         signed=_merge_lists(base.signed or (), own.signed or ()) or None,
         trust=merge_trust(own.trust, base.trust, refuse),
         waivable=own.waivable if own.waivable is not None else base.waivable,
@@ -302,7 +309,14 @@ def _merge_images(own: Images | None, base: Images | None, refuse: Refuse) -> Im
         refuse("entry.images.require", own.require, f"{base.require} or stricter")
     strictest = min((r for r in (own.require, base.require) if r), key=order.index, default=None)
     registries = _merge_lists(base.registries or (), own.registries or ()) or None
-    return Images(require=strictest, local=_merge_lists(base.local, own.local), registries=registries)
+    return merged_section(
+        Images,
+        "entry.images",
+        refuse,
+        require=strictest,
+        local=_merge_lists(base.local, own.local),
+        registries=registries,
+    )
 
 
 def _merge_change_control(
@@ -341,7 +355,10 @@ def _merge_normal(own: NormalChange | None, base: NormalChange | None, refuse: R
         refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
     # An environment that sets validFor opts out of the baseline's validForTrain, unless it sets that, too.
     allows_train = own.valid_for is None if own.valid_for_train is None else own.valid_for_train
-    return NormalChange(
+    return merged_section(
+        NormalChange,
+        "changeControl.normal",
+        refuse,
         approvals=merge_needs("changeControl.normal.approvals", own.approvals, base.approvals, refuse),
         high_risk=merge_needs("changeControl.normal.highRisk", own.high_risk, base.high_risk, refuse),
         valid_for=valid_for,
@@ -360,7 +377,10 @@ def _merge_standard(
     failures = at_most(
         "changeControl.standard.suspendAfterFailures", own.suspend_after_failures, base.suspend_after_failures, refuse
     )
-    return StandardControl(
+    return merged_section(
+        StandardControl,
+        "changeControl.standard",
+        refuse,
         catalog=merge_needs("changeControl.standard.catalog", own.catalog, base.catalog, refuse),
         suspend_after_failures=failures,
     )
@@ -377,7 +397,10 @@ def _merge_exit(own: Exit | None, base: Exit | None, refuse: Refuse) -> Exit | N
                 "a different check",
                 "identical to the baseline's check of that name",
             )
-    return Exit(
+    return merged_section(
+        Exit,
+        "exit",
+        refuse,
         verification=tuple(checks.values()),
         sign_offs=merge_needs("exit.signOffs", own.sign_offs, base.sign_offs, refuse),
     )

@@ -20,6 +20,7 @@ from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES, Reviews
 from lockflight.policy.approvals.required import merge_needs, merge_role_counts
 from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.long_sections import merged_section
 from lockflight.policy.supply_chain.git import is_among_repositories, is_covered, listed_branches
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
 
@@ -187,7 +188,10 @@ def merge_emergency_control(
     severities = _merge_severities(own.severities or (), base.severities or DEFAULT_SEVERITIES, refuse)
     bypass = _merge_bypass(own.bypass, base.bypass or (), refuse)
     down_to = _merge_lowest_tier(own.order_down_to, base.order_down_to, refuse)
-    return EmergencyControl(
+    return merged_section(
+        EmergencyControl,
+        _EMERGENCY_FIELD,
+        refuse,
         approvals=merge_needs(f"{_EMERGENCY_FIELD}.approvals", own.approvals, base.approvals, refuse),
         severities=severities,
         bypass=bypass,
@@ -233,7 +237,7 @@ def _merge_ratification(own: Ratify | None, base: Ratify | None, board: Sequence
     required = base.approvals or (board if own.approvals else ())
     approvals = merge_needs(f"{field}.approvals", own.approvals or (), required, refuse)
     within = _merge_period(f"{field}.within", own.within, base.within, DEFAULT_RATIFY_WITHIN, refuse)
-    return Ratify(approvals=approvals or None, within=within)
+    return merged_section(Ratify, field, refuse, approvals=approvals or None, within=within)
 
 
 def _merge_period(field: str, own: str | None, base: str | None, default: str, refuse: Refuse) -> str | None:
@@ -341,7 +345,10 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
         if each != starts[each.application]:
             name = f"entry.reviews.startingCommits[{each.application}]"
             refuse(name, each.commit, f"{starts[each.application].commit}, as the baseline says")
-    return Reviews(
+    return merged_section(
+        Reviews,
+        "entry.reviews",
+        refuse,
         count=max(filter(None, (own.count, base.count)), default=None),
         # A stack's own list only counts if it is a part of the baseline's. The same goes for the version files.
         exempt=base.exempt if own.exempt is None or others else own.exempt,

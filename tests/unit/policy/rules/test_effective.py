@@ -1,6 +1,7 @@
 """Merging an environment with its baseline: omitted fields are inherited, and no field becomes less strict."""
 
 from collections.abc import Sequence
+from functools import reduce
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from hypothesis import strategies as st
 
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.environment import Environment, ImagePolicy
+from lockflight.api.schema import at
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.effective import TIER_DEFAULTS, baseline_problems, merge_baseline
 from lockflight.policy.rules.tightening import emergency_terms
@@ -138,6 +140,32 @@ def test_a_less_strict_value_is_a_problem_that_names_field_and_limit(
 ) -> None:
     problems = of(bare(tier, **spec), baseline(tier, **base)).problems
     assert any(problem.startswith(field) and "must be" in problem for problem in problems), problems
+
+
+@pytest.mark.parametrize(
+    ("field", "limit", "entry"),
+    [
+        ("changeControl.normal.approvals", 8, lambda name: {"role": name}),
+        ("changeControl.standard.catalog", 8, lambda name: {"role": name}),
+        ("changeControl.emergency.approvals", 8, lambda name: {"role": name}),
+        ("routes.replacementApprovals", 8, lambda name: {"role": name}),
+        ("exit.signOffs", 8, lambda name: {"role": name}),
+        ("exit.verification", 16, lambda name: {"name": name, "helmTest": {}}),
+        ("entry.evidence", 16, str),
+        ("entry.images.local", 32, str),
+    ],
+)
+def test_a_list_that_is_too_long_with_that_of_the_baseline_is_a_problem_and_loses_nothing(
+    field: str, limit: int, entry: Any
+) -> None:
+    def spec(*names: str) -> Any:
+        return reduce(lambda inner, key: {key: inner}, reversed(field.split(".")), [entry(name) for name in names])
+
+    own = bare("Production", **spec(*(f"own-{n}" for n in range(limit))))
+    merged = of(own, baseline("Production", **spec("company")))
+    problem = f"spec.{field} is {limit + 1} entries with those of the baseline: must be at most {limit}"
+    assert problem in merged.problems
+    assert len(at(merged.spec.dump(), *field.split("."))) == limit + 1
 
 
 MAY_FAIL = {"verification": [{"name": "smoke", "helmTest": {"ignoreFailure": True}}]}
