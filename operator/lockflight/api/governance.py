@@ -19,6 +19,7 @@ from lockflight.formats import statuses
 LONGEST = 128
 """Maximum entries in the approvals of a rule object."""
 MAX_EARLIER_GOVERNANCE = 8
+MAX_GOVERNING_ROLES = 8
 
 
 class Governance(Schema):
@@ -28,7 +29,7 @@ class Governance(Schema):
         tuple[RoleCount, ...],
         Field(
             min_length=1,
-            max_length=8,
+            max_length=MAX_GOVERNING_ROLES,
             json_schema_extra=keyed("role"),
             description="Approvals required for the environment, its baseline, its calendar and every edited freeze.",
         ),

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from tests.workflow.rules.test_governance import BASE, BOARD, HERE, OPEN_ENDED, _approved, _edit
+from tests.workflow.rules.test_governance import BASE, BOARD, FREEZE, HERE, OPEN_ENDED, ROOT, _approved, _edit, _status
+from tests.workflow.test_standard import PATTERN
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 NARROW = {**OPEN_ENDED, "environments": {"names": ["west"]}}
@@ -19,6 +20,45 @@ async def _decide(world: FakeWorld, place: tuple[str, str, str], *roles: str, de
     entries = [{"role": role, "by": f"person-{n}-{role}", **bound} for n, role in enumerate(roles)]
     world.cluster.put({**raw, "status": {**status, "approvals": [*status.get("approvals", ()), *entries]}})
     await world.settle()
+
+
+async def _freeze_under_nine_roles(world: FakeWorld) -> None:
+    await _edit(world, BASE, {"tier": "Production", "governance": BOARD})
+    for name in ("east", "west"):
+        await world.environment(name, {**PRODUCTION, "governance": {"approvals": _roles(name, 4)}})
+        await world.settle()
+        roles = (each["role"] for each in _roles(name, 4))
+        await _decide(world, ("Environment", "payments", name), "board", "board", *roles)
+    await _edit(world, FREEZE, NARROW)
+
+
+async def test_a_freeze_is_lifted_by_the_roles_of_all_environments(fake: FakeWorld) -> None:
+    await _freeze_under_nine_roles(fake)
+    await _edit(fake, FREEZE, {**NARROW, "lift": {"reason": "enough"}})
+    *others, last = (each["role"] for each in _status(fake, FREEZE)["missingApprovals"])
+    await _decide(fake, FREEZE, "board", *others)
+    assert (len(others), _status(fake, FREEZE)["phase"]) == (8, "Active")
+    await _decide(fake, FREEZE, last)
+    assert _status(fake, FREEZE)["phase"] == "Lifted"
+
+
+async def test_the_ninth_role_can_reject_a_wider_freeze(fake: FakeWorld) -> None:
+    await _freeze_under_nine_roles(fake)
+    await _edit(fake, FREEZE, OPEN_ENDED)
+    promotion = await fake.promote(await fake.release("1.0.0"), "east")
+    await fake.settle()
+    assert await fake.gate(promotion, "Freeze") == "FreezeActive"
+    await _decide(fake, FREEZE, _status(fake, FREEZE)["missingApprovals"][-1]["role"], decision="Rejected")
+    assert await fake.gate(promotion, "Freeze") == "Passed"
+
+
+async def test_a_standard_change_asks_for_the_roles_of_all_its_environments(fake: FakeWorld) -> None:
+    for name in ("east", "west"):
+        control = {**PRODUCTION["changeControl"], "standard": {"catalog": _roles(name, 5)}}
+        await fake.environment(name, {**PRODUCTION, "changeControl": control})
+    place, pattern = ("StandardChange", ROOT, "patch"), {**PATTERN, "environments": ["east", "west"]}
+    await _edit(fake, place, {"title": "Patch", "pattern": pattern, "validUntil": "2099-12-31"})
+    assert len(_status(fake, place)["missingApprovals"]) == 10
 
 
 async def test_an_edit_that_adds_too_many_roles_to_those_of_the_baseline_has_to_be_corrected(fake: FakeWorld) -> None:

@@ -46,7 +46,8 @@ def merge_standard_rules(rules: Sequence[StandardControl]) -> StandardControl | 
     """Combine the rules of several environments into the strictest one."""
     if not rules:
         return None
-    return StandardControl(
+    # Together, they may have more roles than one environment can list.
+    return rules[0].with_fields(
         catalog=merge_role_counts([rule.catalog for rule in rules]),
         suspend_after_failures=min(rule.suspend_after_failures or DEFAULT_SUSPEND_AFTER for rule in rules),
     )

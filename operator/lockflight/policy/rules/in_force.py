@@ -9,9 +9,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from lockflight.api.changerequest import Approval
+from lockflight.api.common import RoleCount
 from lockflight.api.environment import Environment
-from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance
+from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, MAX_GOVERNING_ROLES, Governance
 from lockflight.api.in_force import InForce
+from lockflight.api.models import Rule
 from lockflight.policy.approvals.counting import Ballot
 from lockflight.policy.approvals.required import Count
 from lockflight.policy.approvals.rights import Rights
@@ -59,6 +61,19 @@ def earlier_governance(baseline: Environment, governance: Governance | None) -> 
     known = filter(None, (*(baseline.status.earlier_governance or ()), baseline.status.governance))
     earlier = tuple(each for each in known if each != governance) if governance is not None else ()
     return earlier[-MAX_EARLIER_GOVERNANCE:] or None
+
+
+def listed_governance(rule: Rule, needs: Sequence[RoleCount]) -> Governance | None:
+    """Return ``status.governance`` for a rule that needs the approvals of many environments, with the roles that fit.
+
+    Approvals are counted against all ``needs``. Roles that have rejected this version stay listed, because
+    ``is_edit_rejected`` looks them up here.
+    """
+    if len(needs) > MAX_GOVERNING_ROLES:
+        generation, status = rule.metadata.generation, rule.status
+        rejecting = {each.role for each in status.approvals if each.rejects(generation, status.plan_digest)}
+        needs = sorted(needs, key=lambda need: need.role not in rejecting)[:MAX_GOVERNING_ROLES]
+    return Governance(approvals=tuple(needs)) if needs else None
 
 
 def seal(

@@ -53,7 +53,7 @@ from lockflight.policy.rules.approved_versions import (
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.chart_values import persons_in_force
 from lockflight.policy.rules.effective import merge_baseline
-from lockflight.policy.rules.in_force import count_as_sealed, earlier_governance, seal, with_seal
+from lockflight.policy.rules.in_force import count_as_sealed, earlier_governance, listed_governance, seal, with_seal
 from lockflight.policy.rules.upstream_environments import declared_upstream
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import unwatched_since
@@ -293,7 +293,7 @@ async def freeze_or_calendar_approvals(
     everywhere = new_rule_approvals(written, all_needs if needs else (), digest, *stacks)
     versions = await decide_version(deps, rule, own, everywhere, is_valid=not problem)
     stays = await stays_in_force(deps, rule, needs, rule_digest(rule))
-    return _status_fields(deps, written, versions, Governance(approvals=needs) if needs else None, problem, stays=stays)
+    return _status_fields(deps, written, versions, listed_governance(rule, needs), problem, stays=stays)
 
 
 async def calendar_approved(deps: Deps, calendar: ReleaseCalendar, needs: Sequence[RoleCount], stack: str) -> bool:
