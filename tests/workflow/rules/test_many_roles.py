@@ -70,3 +70,17 @@ async def test_an_edit_that_adds_too_many_roles_to_those_of_the_baseline_has_to_
     _, reason, message = _approved(fake, HERE)
     assert reason == "EditInvalid"
     assert "spec.governance.approvals is 9 entries with those of the baseline: must be at most 8" in message
+
+
+async def test_a_change_with_long_names_of_roles_can_be_approved(fake: FakeWorld) -> None:
+    needs = _roles("information-security-and-risk-office", 7)
+    await fake.environment("production", {**PRODUCTION, "changeControl": {"normal": {"approvals": needs}}})
+    release = await fake.release("1.0.0")
+    await fake.change("chg-1", release)
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    assert (await fake.status("ChangeRequest", "chg-1"))["approvalsSummary"].endswith("office-4 and 2 more")
+    for n, need in enumerate(needs):
+        await fake.approve("chg-1", f"person-{n}", role=need["role"])
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"

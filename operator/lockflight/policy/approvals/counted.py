@@ -14,7 +14,7 @@ from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import Count
+from lockflight.policy.approvals.required import Count, summarize_count
 from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.audit.events import RecordedDecision
 from lockflight.policy.calendar.windows import FOREVER
@@ -115,8 +115,7 @@ def _count_at(change: ChangeRequest, instant: datetime) -> tuple[list[str], Sequ
 
 
 def _describe_count(roles: Iterable[str], needs: Iterable[RoleCount]) -> str:
-    given = Counter(roles)
-    return ", ".join(f"{min(given[need.role], need.count)}/{need.count} {need.role}" for need in needs)
+    return summarize_count(Counter(roles), needs)
 
 
 def with_void_approvals(change: ChangeRequest, count: Count, now: datetime) -> tuple[VoidApproval, ...] | None:

@@ -7,11 +7,12 @@ who approves edits of rules.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Final
 
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.ballots import MAX_ROLES, UncountedDecision
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import RoleCount
+from lockflight.api.common import RoleCount, listed
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
@@ -22,6 +23,9 @@ from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.plans.model import Refuse
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.policy.rules.long_sections import merged_section
+
+_SUMMARY_WIDTH: Final = 240
+"""``status.approvalsSummary`` holds 256 characters, including the number of roles that it leaves out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +69,7 @@ class Count:
     @property
     def summary(self) -> str:
         """Such as ``1/2 cab``."""
-        return ", ".join(f"{min(self._have(n), n.count)}/{n.count} {n.role}" for n in self.needs)
+        return summarize_count({role: len(people) for role, people in self.by_role.items()}, self.needs)
 
     @property
     def missing(self) -> str:
@@ -112,6 +116,11 @@ class Count:
 
     def _have(self, need: RoleCount) -> int:
         return len(self.by_role.get(need.role, ()))
+
+
+def summarize_count(given: Mapping[str, int], needs: Iterable[RoleCount]) -> str:
+    """Such as ``1/2 cab`` for the number of approvals ``given`` in each role, with as many roles as fit."""
+    return listed([f"{min(given.get(n.role, 0), n.count)}/{n.count} {n.role}" for n in needs], _SUMMARY_WIDTH)
 
 
 def merge_role_counts(rules: Iterable[Sequence[RoleCount]]) -> tuple[RoleCount, ...]:
