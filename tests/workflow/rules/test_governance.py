@@ -439,6 +439,23 @@ async def test_a_rejected_or_undone_edit_closes_nothing(fake: FakeWorld) -> None
     assert _state_in_audit(fake, "production") == "in force"
 
 
+async def test_nobody_is_asked_to_approve_a_rejected_edit(fake: FakeWorld) -> None:
+    promotion = await _approved_stack(fake)
+    await _edit(fake, HERE, EDITED)
+    await _decided(fake, HERE, "ann", decision="Rejected")
+    # Now the version in force lacks an approval, too.
+    await _edit(fake, BASE, {"tier": "Production", "governance": {"approvals": [{"role": "board", "count": 3}]}})
+    await _decided(fake, BASE, "ann", "ben", "cyd")
+    steps = (await fake.status("Promotion", promotion))["nextSteps"]
+    assert [each["what"] for each in steps if each.get("gate") == "Rules"] == [
+        "edit the rejected rule, so that it can be approved"
+    ]
+    assert await fake.gate(promotion, "Rules") == "RulesRejected"
+    await _edit(fake, HERE, PRODUCTION)
+    await _decided(fake, HERE, "ann", "ben", "cyd")
+    assert await fake.gate(promotion, "Rules") == "Passed"
+
+
 @pytest.mark.parametrize("decision", ["Withdrawn", "Rejected"])
 @pytest.mark.parametrize("earlier_edits", [(), (EDITED, PRODUCTION)])
 async def test_no_edit_removes_a_no_to_the_version_in_force(

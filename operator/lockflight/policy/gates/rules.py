@@ -125,7 +125,7 @@ def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None
     lacking = [row for row in rule_statuses(inputs, repair) if not row.approved]
     if not lacking:
         return None
-    rejected = any(row.count.rejected_by for row in lacking)
+    rejected = any(row.rejected_by for row in lacking)
     text = "; ".join(row.missing for row in lacking)
     message = f"environment {inputs.effective.name} is closed until its current rules are approved: {text}"
     steps = [each for row in lacking for each in row.steps]

@@ -30,6 +30,7 @@ from lockflight.policy.promotions.gate_input import (
     once_per_input,
 )
 from lockflight.policy.rules.chart_values import approved_chart_values, approved_persons
+from lockflight.policy.rules.edits import rejection_of
 from lockflight.policy.rules.in_force import count_as_sealed
 from lockflight.policy.rules.repairs import Repair
 
@@ -74,6 +75,12 @@ class RuleStatus:
         return self.count.complete and self.rule.metadata.creator is not None
 
     @property
+    def rejected_by(self) -> str:
+        """Who has rejected this version, or a waiting edit of it. Either way, it has to be edited first."""
+        of_edit = rejection_of(self.rule) if has_edit(self.rule) else None
+        return self.count.rejected_by or (of_edit.decider if of_edit else "")
+
+    @property
     def missing(self) -> str:
         """What is missing, for messages."""
         meta, count = self.rule.metadata, self.count
@@ -82,8 +89,8 @@ class RuleStatus:
                 f"{self.name}: its creator is not recorded: create it again, with annotation {CREATOR_ANNOTATION} "
                 "if the API server does not set it"
             )
-        if count.rejected_by:
-            return f"{self.name} was rejected by {count.rejected_by}: edit it and have the new version approved"
+        if self.rejected_by:
+            return f"{self.name} was rejected by {self.rejected_by}: edit it and have the new version approved"
         edited_by = f", edited by {', '.join(sorted(meta.editors))}," if meta.editors else ""
         return f"{self.name}{edited_by} {count.shortfall}"
 
@@ -98,7 +105,7 @@ class RuleStatus:
         rule, meta, digest = self.rule, self.rule.metadata, self._digest_as_written
         if meta.creator is None:
             return [step(StepAction.REPAIR, PLATFORM_TEAM, f"create {rule.kind} {meta.name} again", rule)]
-        if self.count.rejected_by:
+        if self.rejected_by:
             command = edit_command(rule)
             what = "edit the rejected rule, so that it can be approved"
             return [step(StepAction.REPAIR, PLATFORM_TEAM, what, rule, command=command, kubectl=command)]
