@@ -4,8 +4,13 @@ import base64
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from lockflight.policy.approvals.decisions import spec_digest
 from lockflight.ports.helm import HelmJob, Rendered
+from lockflight.workflow.rules import approvals
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Key
 from tests.fakes.helm import rendering
 from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -191,6 +196,33 @@ async def test_the_number_of_uses_is_limited(fake: FakeWorld) -> None:
     await stack(fake, maxUses=1)
     assert await fake.phase(await standard(fake, "1.0.1")) == "Succeeded"
     assert await fake.gate(await standard(fake, "1.0.2"), "StandardPattern") == "StandardChangeExpired"
+
+
+async def test_two_environments_cannot_both_take_the_last_use(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    await stack(fake, maxUses=1, pattern={**PATTERN, "environments": ["production", "west"]})
+    await fake.environment("west", CONTROLLED)
+    await fake.change("chg-west", "payments-1.0.0", environments=["west"])
+    await fake.promote("payments-1.0.0", "west")
+    await fake.settle()
+    await fake.approve("chg-west")
+    release, both, ref = await fake.release("1.0.1"), ("production", "west"), {"name": "patch"}
+    for name in both:
+        await fake.change(name, release, "HelmRollback", type="Standard", standardChangeRef=ref, environments=[name])
+    await fake.settle()
+    promotions = [await fake.promote(release, name) for name in both]
+    record_use, have_decided = approvals.record_use, []
+
+    async def after_the_other(deps: Deps, pattern: Any, change: Any, promotion: Any) -> None:
+        have_decided.append(promotion.metadata.name)
+        for other in set(promotions) - set(have_decided):
+            await fake.process.process_key(Key("Promotion", fake.stack, other))
+        await record_use(deps, pattern, change, promotion)
+
+    monkeypatch.setattr(approvals, "record_use", after_the_other)
+    await fake.advance(minutes=1)
+    assert sorted(have_decided) == promotions
+    assert sorted([await fake.phase(each) for each in promotions]) == ["Succeeded", "Waiting"]
+    assert (await entry(fake))["used"] == 1
 
 
 async def test_the_use_is_recorded_before_helm_starts(fake: FakeWorld) -> None:
