@@ -207,3 +207,40 @@ async def test_access_that_resumes_keeps_its_end_and_is_recorded_again(fake: Fak
     await fake.advance(minutes=50)
     period = [AuditAction.ACCESS_GRANTED, AuditAction.ACCESS_ENDED]
     assert (bindings(fake), [each.spec.action for each in fake.records(*period)]) == ({}, period * 2)
+
+
+async def deployed(fake: FakeWorld, *approvers: str) -> None:
+    for name in approvers:
+        await fake.approve("chg-77", name, role="ecab")
+    promotion = await fake.promote("payments-1.0.0", "production")
+    await fake.advance(minutes=1)
+    await fake.advance(minutes=1)
+    assert (await fake.phase(promotion), bindings(fake)) == ("Succeeded", LET_IN)
+
+
+@pytest.mark.parametrize(
+    ("decision", "stays"),
+    [
+        (("erin", "Withdrawn", "ecab"), False),
+        (("emil", "Rejected", "ecab"), False),
+        (("alice", "Rejected", "cab"), False),
+        (("alice", "Approved", "cab"), True),
+        (("emil", "Withdrawn", "ecab"), True),
+    ],
+    ids=["withdrawn", "rejected", "ratification refused", "ratified", "withdrawn by somebody who did not approve"],
+)
+async def test_a_no_after_the_deployment_ends_access(
+    fake: FakeWorld, decision: tuple[str, str, str], *, stays: bool
+) -> None:
+    await deployed(fake, "erin")
+    await fake.approve("chg-77", *decision)
+    await fake.settle()
+    assert (bindings(fake), len(fake.records(AuditAction.ACCESS_ENDED))) == ((LET_IN, 0) if stays else ({}, 1))
+
+
+async def test_access_stays_after_the_deployment_while_enough_approvals_stand(fake: FakeWorld) -> None:
+    await deployed(fake, "erin", "emil")
+    for name, left in (("erin", LET_IN), ("emil", {})):
+        await fake.approve("chg-77", name, "Withdrawn", "ecab")
+        await fake.settle()
+        assert bindings(fake) == left

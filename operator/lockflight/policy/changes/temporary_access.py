@@ -21,6 +21,7 @@ def active_grants(
     return tuple(
         Grant(AccessLevel(entry.level), subjects, change.metadata.name, until)
         for change in changes
+        if not _was_stopped_since_its_use(change, persons)
         for entry, start, until in _periods(change, environment)
         if start <= now < until and (subjects := _subjects(change, entry, persons))
     )
@@ -74,6 +75,34 @@ def _was_edited_since_its_use(change: ChangeRequest) -> bool:
     roles = {need.role for need in status.roles_required or ()}
     counted = (status.approvals[index] for use in status.used_by for index in status.approvals_of(use, roles))
     return all(each.generation != change.metadata.generation for each in counted)
+
+
+def _was_stopped_since_its_use(change: ChangeRequest, persons: Persons) -> bool:
+    """Whether it was rejected, or too few of its approvals are left. Once carried out, it stays approved."""
+    status = change.status
+    if not status.used_by:
+        return False
+    if any(each.rejects(change.metadata.generation, status.plan_digest) for each in status.approvals):
+        return True
+    if remaining_environments(change):
+        # Its approvals are still counted, including new ones.
+        return False
+    withdrawals = [(index, each) for index, each in status.decisions.items() if each.decision == "Withdrawn"]
+    for need in status.roles_required:
+        indexes = (index for use in status.used_by for index in status.approvals_of(use, {need.role}))
+        counted = {
+            index: status.approvals[index].decider for index in indexes if status.approvals[index].role == need.role
+        }
+        standing = [
+            name
+            for index, name in counted.items()
+            if not any(
+                n > index and each.role == need.role and persons.same(each.decider, name) for n, each in withdrawals
+            )
+        ]
+        if len(standing) < len(counted) and len(set(map(same_person, standing))) < need.count:
+            return True
+    return False
 
 
 def refused_subjects(change: ChangeRequest, persons: Persons) -> Mapping[RbacSubject, str]:
