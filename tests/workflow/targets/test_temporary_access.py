@@ -244,3 +244,22 @@ async def test_access_stays_after_the_deployment_while_enough_approvals_stand(fa
         await fake.approve("chg-77", name, "Withdrawn", "ecab")
         await fake.settle()
         assert bindings(fake) == left
+
+
+async def test_an_end_that_cannot_be_recorded_is_on_time_and_recorded_later(fake: FakeWorld) -> None:
+    await fake.emergency("chg-78", await fake.release("1.0.1"), access=[BOX])
+    await fake.settle()
+    await fake.approve("chg-78", "erin", role="ecab")
+    await let_in(fake)
+    fake.cluster.refused["create", "AuditRecord"] = UnreachableError("no answer")
+    await fake.advance(hours=2)
+    assert not any(bindings(fake).values())
+    await fake.edit("Environment", "production", access=[{"level": "View", "subjects": BOX["subjects"][:1]}])
+    await fake.advance(minutes=1)
+    viewers = {"lockflight-access-view": ["firefighters"]}
+    assert {role: names for role, names in bindings(fake).items() if names} == viewers
+
+    fake.cluster.refused.clear()
+    await fake.restart()
+    ended = [(each.spec.subject.name, each.spec.facts["subjects"]) for each in fake.records(AuditAction.ACCESS_ENDED)]
+    assert (bindings(fake), ended) == (viewers, [(name, ["Group firefighters"]) for name in ("chg-77", "chg-78")])

@@ -86,10 +86,10 @@ from lockflight.workflow.targets.access import selftest
 from lockflight.workflow.targets.access.ladder import (
     changes_with_access,
     cluster_programs,
+    end_access,
     next_access_change,
     read_cluster_rbac,
     read_target_rbac,
-    record_access_ended,
     record_access_granted,
     temporary_access,
     warn_about_refused_access,
@@ -537,13 +537,14 @@ async def _apply(
     """Apply the changes, removals first."""
     bindings_by_name = {str(obj["metadata"]["name"]): obj for obj in objects if obj.get("kind") == "RoleBinding"}
     stack, environment = namespace.labels[STACK_LABEL], namespace.labels.get(ENVIRONMENT_LABEL, "")
-    for obsolete in changes.remove:
-        await deps.target.delete_role_binding(namespace.name, obsolete)
-        await record_access_ended(deps, stack, environment, namespace.name, bindings_by_name.get(obsolete, {}))
-    for grant in (*changes.change, *changes.make):
-        # Write the audit record before access is granted.
-        await record_access_granted(deps, stack, environment, namespace.name, grant)
-        await deps.target.apply_role_binding(role_binding(grant, namespace.name, stack, environment))
+    try:
+        await end_access(deps, stack, environment, namespace.name, [bindings_by_name[name] for name in changes.remove])
+    finally:
+        # An end that cannot be recorded must not hold up other bindings, which may be losing subjects.
+        for grant in (*changes.change, *changes.make):
+            # Write the audit record before access is granted.
+            await record_access_granted(deps, stack, environment, namespace.name, grant)
+            await deps.target.apply_role_binding(role_binding(grant, namespace.name, stack, environment))
 
 
 def _program_rows(holdings: Sequence[Holding], programs: frozenset[RbacSubject]) -> tuple[Program, ...]:

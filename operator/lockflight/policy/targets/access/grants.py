@@ -25,6 +25,8 @@ from lockflight.policy.targets.access.rbac import RbacSubject, binding_subjects
 RBAC: Final = "rbac.authorization.k8s.io"
 CHANGE_ANNOTATION: Final = f"{GROUP}/change"
 """On a temporary RoleBinding: the emergency change that grants the access."""
+_ENDED_FOR_ANNOTATION: Final = f"{GROUP}/access-ended-for"
+"""On a temporary RoleBinding without subjects: those that it had, one on each line, until its end is recorded."""
 _MAX_CHANGE_NAME_LENGTH: Final = 200
 
 
@@ -159,6 +161,25 @@ def role_binding(grant: Grant, namespace: str, stack: str, environment: str) -> 
         "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": grant.role},
         "subjects": [_subject(each) for each in sorted(grant.subjects)],
     }
+
+
+def emptied_binding(binding: Mapping[str, Any], namespace: str) -> dict[str, Any]:
+    """Return a temporary binding that grants nothing anymore, but still has what the record of its end needs."""
+    meta = binding["metadata"]
+    notes = {**meta["annotations"], _ENDED_FOR_ANNOTATION: "\n".join(last_subjects(binding))}
+    return {
+        "apiVersion": f"{RBAC}/v1",
+        "kind": "RoleBinding",
+        "metadata": {"name": meta["name"], "namespace": namespace, "labels": meta["labels"], "annotations": notes},
+        "roleRef": binding["roleRef"],
+        "subjects": [],
+    }
+
+
+def last_subjects(binding: Mapping[str, Any]) -> tuple[str, ...]:
+    """Whom a binding lets in, or did before it was emptied."""
+    noted = (binding["metadata"].get("annotations") or {}).get(_ENDED_FOR_ANNOTATION, "")
+    return tuple(sorted(map(str, binding_subjects(binding))) or noted.splitlines())
 
 
 def until_text(until: datetime | None) -> str:

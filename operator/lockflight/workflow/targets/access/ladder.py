@@ -28,7 +28,7 @@ from lockflight.policy.changes.temporary_access import active_grants, grants_acc
 from lockflight.policy.changes.temporary_access import next_access_change as temporary_access_next_access_change
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.targets.access.grants import CHANGE_ANNOTATION, Grant, until_text
+from lockflight.policy.targets.access.grants import CHANGE_ANNOTATION, Grant, emptied_binding, last_subjects, until_text
 from lockflight.policy.targets.access.ladder import (
     HIGHEST_LEVEL,
     Ladder,
@@ -41,7 +41,7 @@ from lockflight.policy.targets.access.ladder import (
     recorded_holding,
     stack_members,
 )
-from lockflight.policy.targets.access.rbac import Holding, RbacSubject, binding_subjects, holdings
+from lockflight.policy.targets.access.rbac import Holding, RbacSubject, holdings
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.rules.approvals import persons_in, review_access
@@ -112,6 +112,27 @@ async def record_access_granted(deps: Deps, stack: str, environment: str, namesp
     await deps.audit.seal(stack, AuditEntry(AuditAction.ACCESS_GRANTED, subject, key=key, facts=facts))
 
 
+async def end_access(
+    deps: Deps, stack: str, environment: str, namespace: str, bindings: Sequence[Mapping[str, Any]]
+) -> None:
+    """Delete the bindings, and record the end of the temporary ones. Raises PortError; call it again then.
+
+    Access ends even if that cannot be recorded. Such a binding comes back without subjects, and stays until it can.
+    """
+    granting = [each for each in bindings if each.get("subjects")]
+    for binding in granting:
+        await deps.target.delete_role_binding(namespace, binding["metadata"]["name"])
+    try:
+        for binding in bindings:
+            await record_access_ended(deps, stack, environment, namespace, binding)
+    except PortError:
+        for binding in (each for each in granting if CHANGE_ANNOTATION in (each["metadata"].get("annotations") or {})):
+            await deps.target.apply_role_binding(emptied_binding(binding, namespace))
+        raise
+    for binding in (each for each in bindings if each not in granting):
+        await deps.target.delete_role_binding(namespace, binding["metadata"]["name"])
+
+
 async def record_access_ended(
     deps: Deps, stack: str, environment: str, namespace: str, binding: Mapping[str, Any]
 ) -> None:
@@ -125,7 +146,7 @@ async def record_access_ended(
     if changed_object is None:
         return
     until = notes.get(ACCESS_UNTIL_ANNOTATION, "")
-    subjects = tuple(sorted(map(str, binding_subjects(binding))))
+    subjects = last_subjects(binding)
     facts = Access(environment=environment, namespace=namespace, change=name, subjects=subjects, until=until).dump()
     subject, key = audit_subject(changed_object), f"{namespace}/{meta.get('name')}/{until}"
     while await deps.audit.sealed(stack, subject.uid, AuditAction.ACCESS_GRANTED, key + _RESUMED):
