@@ -5,7 +5,7 @@ import uuid
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, cast
 
 from pydantic import ValidationError
@@ -19,7 +19,8 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
 from lockflight.policy.audit.archive import TrailOrders, read_orders
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.targets.access.guard import TargetNamespace, guard_settings
+from lockflight.policy.targets.access.grants import until_text
+from lockflight.policy.targets.access.guard import CLOSED_SESSION, TargetNamespace, guard_settings
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
@@ -250,6 +251,17 @@ class FakeCluster:
     async def end_break_glass(self, namespace: str) -> None:
         self._check_request("patch", "Namespace", "", namespace)
         self.namespaces[namespace] = replace(self.namespaces[namespace], break_glass=None)
+
+    async def end_unrecorded_break_glass(self, namespace: str, until: datetime | None) -> bool:
+        self._check_request("patch", "Namespace", "", namespace)
+        current = self.namespaces[namespace]
+        if (session := current.break_glass) is None or session.until != until:
+            return False
+        change = session.change and f"{session.change} {until_text(until)}"
+        fields = (until_text(session.since), session.by, session.reason, until_text(until), change)
+        noted = "\n".join(filter(None, (current.guard_changed, CLOSED_SESSION + "\t=".join(fields))))
+        self.namespaces[namespace] = replace(current, break_glass=None, guard_changed=noted)
+        return True
 
     async def forget_guard_changes(self, namespace: str, expected: str) -> None:
         self._check_request("patch", "Namespace", "", namespace)

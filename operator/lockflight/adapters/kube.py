@@ -38,7 +38,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.policy.audit.archive import TrailOrders, read_orders
 from lockflight.policy.plans.model import Ref, access_user, deployer_user
-from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
+from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of, with_closed_session
 from lockflight.policy.targets.access.rbac import RbacObjects
 from lockflight.policy.targets.access.selftest import NO_FILES, StaticPolicies, stamped_by_webhook
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
@@ -165,6 +165,20 @@ class KubeCluster:
         await self._client.write(
             "PATCH", path_of("api", "v1", "namespaces", namespace), patch, content_type=MERGE_PATCH
         )
+
+    async def end_unrecorded_break_glass(self, namespace: str, until: datetime | None) -> bool:
+        """End the access that lasts ``until`` then, and note it as ``guard close`` does. Raises PortError."""
+        path = path_of("api", "v1", "namespaces", namespace)
+        metadata = (await self._client.get(path))["metadata"]
+        current = namespace_of(metadata)
+        if current.break_glass is None or current.break_glass.until != until:
+            return False
+        # The API server adds this note for everybody but the operator.
+        note = {GUARD_CHANGED_ANNOTATION: with_closed_session(current.guard_changed, metadata) or None}
+        annotations = {**dict.fromkeys(BREAK_GLASS_ANNOTATIONS), **note}
+        patch = {"metadata": {"annotations": annotations, "resourceVersion": metadata["resourceVersion"]}}
+        await self._client.write("PATCH", path, patch, content_type=MERGE_PATCH)
+        return True
 
     async def forget_guard_changes(self, namespace: str, expected: str) -> None:
         """Remove the annotation of a namespace unless it changed. Raises GoneError, RefusedError."""

@@ -61,6 +61,7 @@ class AnyTarget(_Router[KubeCluster]):
     """Implements the Target port for the hub and all connected clusters."""
 
     end_break_glass = _in_target(lambda target: target.end_break_glass)
+    end_unrecorded_break_glass = _in_target(lambda target: target.end_unrecorded_break_glass)
     forget_guard_changes = _in_target(lambda target: target.forget_guard_changes)
     deployer_may = _in_target(lambda target: target.deployer_may)
     live = _in_target(lambda target: target.live)

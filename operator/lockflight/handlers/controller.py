@@ -412,9 +412,8 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
         try:
             with deps.store.tracking_reads(key):
                 if key.kind == NAMESPACE:
-                    await unauthorized.reconcile_guard_changes(deps, key.name)
                     times = (
-                        await unauthorized.reconcile_break_glass(deps, key.name),
+                        await _reconcile_guard(deps, key.name),
                         await environment.reconcile_access(deps, key.name),
                         await routine.reconcile_held_jobs(deps, key.name),
                     )
@@ -445,7 +444,8 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             return None
         except PortError as error:
             log.warning("reconciliation failed and will be retried", key=str(key), problem=str(error))
-            return deps.clock.now() + deps.options.plan_retry
+            closing = unauthorized.next_closing(deps, key.name) if key.kind == NAMESPACE else None
+            return min(filter(None, (closing, deps.clock.now() + deps.options.plan_retry)))
         except Exception as error:
             await internal_errors.mark(deps, key, error)
             raise
@@ -453,6 +453,20 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
             deps.metrics.observe(
                 "reconcile_duration_seconds", (deps.clock.now() - started).total_seconds(), kind=key.kind
             )
+
+
+async def _reconcile_guard(deps: Deps, name: str) -> datetime | None:
+    """Record what happened to a namespace's guard, and return when it has to close. Raises PortError."""
+    try:
+        await unauthorized.reconcile_guard_changes(deps, name)
+        return await unauthorized.reconcile_break_glass(deps, name)
+    except PortError:
+        # Both kinds of access end on time, even while nothing can be recorded.
+        try:
+            await unauthorized.end_unrecorded_access(deps, name)
+        finally:
+            await environment.reconcile_access(deps, name)
+        raise
 
 
 async def _check_names(deps: Deps, key: Key) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Protocol, runtime_checkable
 
 from lockflight.api.models import AnyObject
@@ -104,6 +104,10 @@ class Target(Protocol):
 
     async def end_break_glass(self, namespace: str) -> None:
         """End break-glass access to ``namespace``."""
+        ...
+
+    async def end_unrecorded_break_glass(self, namespace: str, until: datetime | None) -> bool:
+        """End the access that lasts ``until`` then, and note it among the guard's changes. False if it is not open."""
         ...
 
     async def forget_guard_changes(self, namespace: str, expected: str) -> None:

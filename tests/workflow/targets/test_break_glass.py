@@ -1,13 +1,16 @@
 """Break-glass access is recorded as an unauthorized change."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import MAX_FINDINGS, UnauthorizedWrite
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.targets.access import unauthorized
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -91,3 +94,29 @@ async def test_expired_emergency_access_is_recorded_and_ended(world: FakeWorld) 
     await broken(world, "jo", "INC-1", hours=-1)
     assert [by for by, _ in await findings(world)] == ["jo"]
     assert world.cluster.namespaces[NAME].break_glass is None
+
+
+@pytest.mark.parametrize("kind", ["AuditRecord", "ChangeRequest"])
+async def test_access_that_cannot_be_recorded_ends_on_time_and_is_recorded_later(world: FakeWorld, kind: str) -> None:
+    world.cluster.refused["create", kind] = UnreachableError("no answer")
+    sessions = []
+    for by in ("jo", "eve"):
+        now = world.clock.now().replace(microsecond=0)
+        sessions.append(BreakGlassSession(by, "INC-1", now + timedelta(seconds=70), since=now))
+        world.cluster.namespaces[NAME] = replace(world.cluster.namespaces[NAME], break_glass=sessions[-1])
+        await world.settle()
+        await world.advance(seconds=60)
+        assert world.cluster.namespaces[NAME].break_glass == sessions[-1]
+        await world.advance(seconds=10)
+        assert world.cluster.namespaces[NAME].break_glass is None
+        await world.advance(minutes=1)
+
+    world.cluster.refused.clear()
+    await world.restart()
+    await world.advance(minutes=1)
+    assert await findings(world) == [(each.by, f"emergency access: {each}") for each in sessions]
+    times = [(each.by, f"{each.since:%FT%TZ}", f"{each.until:%FT%TZ}") for each in sessions]
+    for action in (AuditAction.GUARD_OPENED, AuditAction.GUARD_CLOSED):
+        facts = [each.spec.facts for each in world.records(action)]
+        assert [(each["openedBy"], each["since"], each["until"]) for each in facts] == times
+    assert not world.cluster.namespaces[NAME].guard_changed

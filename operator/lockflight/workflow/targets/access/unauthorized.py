@@ -249,25 +249,55 @@ async def reconcile_break_glass(deps: Deps, name: str) -> datetime | None:
     if namespace is None or namespace.break_glass is None:
         return None
     session, environment = namespace.break_glass, environment_of(deps, namespace)
-    activity, is_over = None, session.is_expired(deps.clock.now())
     # Record it first: ending the access removes the annotations that prove it.
     await seal_without_environment(deps, AuditAction.GUARD_OPENED, namespace)
-    if environment is not None:
-        activity = await _record_session(deps, environment, namespace, session)
-        if activity is not None and session.until is not None:
-            is_over = is_over or bool(why_not_covered(activity, environment, name, session.until))
-    access = _describe_access(name, activity)
-    if not is_over:
+    activity = await _record_session(deps, environment, namespace, session) if environment is not None else None
+    if not _is_over(deps, namespace, session, activity):
         if environment is not None:
             severity = Severity.WARNING if activity is None else Severity.NORMAL
-            deps.events.emit(environment, severity, reasons.BREAK_GLASS_ACTIVE, f"{access}: {session}")
+            message = f"{_describe_access(name, activity)}: {session}"
+            deps.events.emit(environment, severity, reasons.BREAK_GLASS_ACTIVE, message)
         return session.until
     await deps.target.end_break_glass(name)
-    deps.metrics.count("break_glass_ended_total", namespace=name)
-    if environment is not None:
-        message = f"{access} has ended: {session}"
-        deps.events.emit(environment, Severity.NORMAL, reasons.BREAK_GLASS_ENDED, message)
+    _report_end(deps, namespace, activity)
     return None
+
+
+async def end_unrecorded_access(deps: Deps, name: str) -> None:
+    """Close a guard that is due although nothing can be recorded. Raises PortError.
+
+    The session stays on the Namespace as a closed one, which ``reconcile_guard_changes`` records later.
+    """
+    namespace = deps.store.namespace(name)
+    if namespace is None or (session := namespace.break_glass) is None:
+        return
+    change = change_of_session(deps, namespace.labels.get(STACK_LABEL, ""), namespace)
+    if _is_over(deps, namespace, session, change) and await deps.target.end_unrecorded_break_glass(name, session.until):
+        _report_end(deps, namespace, change)
+
+
+def next_closing(deps: Deps, name: str) -> datetime | None:
+    """When the guard of a namespace has to close, if that is still ahead."""
+    namespace = deps.store.namespace(name)
+    session = namespace.break_glass if namespace is not None else None
+    return session.until if session is not None and not session.is_expired(deps.clock.now()) else None
+
+
+def _is_over(deps: Deps, namespace: TargetNamespace, session: BreakGlassSession, change: ChangeRequest | None) -> bool:
+    """Whether the session has expired, or is noted in an activity that no longer covers it."""
+    if session.until is None or session.is_expired(deps.clock.now()):
+        return True
+    environment = environment_of(deps, namespace)
+    if environment is None or change is None or change.spec.activity is None:
+        return False
+    return bool(why_not_covered(change, environment, namespace.name, session.until))
+
+
+def _report_end(deps: Deps, namespace: TargetNamespace, change: ChangeRequest | None) -> None:
+    deps.metrics.count("break_glass_ended_total", namespace=namespace.name)
+    if (environment := environment_of(deps, namespace)) is not None:
+        message = f"{_describe_access(namespace.name, change)} has ended: {namespace.break_glass}"
+        deps.events.emit(environment, Severity.NORMAL, reasons.BREAK_GLASS_ENDED, message)
 
 
 def _describe_access(namespace: str, change: ChangeRequest | None) -> str:
