@@ -361,3 +361,28 @@ async def test_drift_from_before_detection_was_turned_off_is_not_recorded_again(
     await look(fake)
     rows = (await fake.status("ChangeRequest", f"{RECORD}-2"))["findings"]
     assert [row["what"] for row in rows] == ["was written by gus with emergency access"]
+
+
+async def test_without_drift_detection_only_findings_that_are_still_compared_are_settled(fake: FakeWorld) -> None:
+    async def settled() -> list[bool]:
+        return ["settled" in row for row in (await fake.status("ChangeRequest", RECORD))["findings"]]
+
+    def swapped(obj: Mapping[str, Any]) -> Mapping[str, Any]:
+        made: dict[str, Any] = copy.deepcopy(dict(scaled()(obj)))
+        made["spec"]["template"]["spec"]["containers"][0]["image"] = "registry.example/other:1"
+        return made
+
+    promotion = await running(fake, "uat", {**UAT, **SIGNED, **DETECT})
+    await fake.sign_off(promotion, "bea")
+    await fake.settle()
+    fake.helm.mutate = swapped
+    await look(fake)
+    await fake.edit("Environment", "uat", drift={"mode": "Off"})
+    await fake.settle()
+    await look(fake)
+    image, replicas = (await fake.status("ChangeRequest", RECORD))["findings"]
+    assert ("image" in image["what"], "replicas" in replicas["what"], await settled()) == (True, True, [False, False])
+
+    fake.helm.mutate = scaled()
+    await look(fake)
+    assert await settled() == [True, False]

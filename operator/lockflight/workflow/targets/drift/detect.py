@@ -4,7 +4,7 @@ Each difference is also recorded as a "finding" in the target's ChangeRequest fo
 ``revert.py`` then corrects the drift if the rules ask for that.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any, Final
@@ -23,6 +23,7 @@ from lockflight.policy.rules.tightening import drift_interval, drift_mode
 from lockflight.policy.targets.drift.manifest_comparison import Difference, Drift, drift_status
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import DriftCheck
 from lockflight.workflow.runtime.status import write_status
@@ -258,10 +259,20 @@ async def record_differences(
     complete = complete and not (last_check is not None and isinstance(last_check.drift, PlanProblem))
     deps.drift.record_findings(target, present if complete else {**recorded, **present})
     rows = [UnauthorizedWrite(f.object, f.what, f.by, revision) for f, revision in present.items()]
+    always_compared = deps.drift.always_compared.setdefault(target, set())
+    always_compared.update(continued_finding(each, recorded) for each in deps.drift.differences(target))
     await record_findings(deps, environment, application, rows)
     row = environment.target_of(application)
-    if row is not None and complete and was_compared(deps, environment, row):
-        await settle_findings(deps, environment, row, present)
+    if row is None or not complete or deps.store.promotion(row.promotion_uid) is None:
+        return
+    if was_compared(deps, environment, row):
+        await settle_findings(deps, environment, row, lambda each: each not in present)
+    elif drift_mode(effective_environment(deps, environment).spec) is DriftMode.OFF:
+        # What only a drift check finds may still be there.
+        await settle_findings(deps, environment, row, lambda each: each in always_compared and each not in present)
+    else:
+        return
+    always_compared.intersection_update(present)
 
 
 def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[UnauthorizedWrite, str]:
@@ -275,9 +286,9 @@ def _recorded_findings(deps: Deps, environment: Environment, application: str) -
 
 
 async def settle_findings(
-    deps: Deps, environment: Environment, target: TargetStatus, present: Collection[UnauthorizedWrite]
+    deps: Deps, environment: Environment, target: TargetStatus, is_gone: Callable[[UnauthorizedWrite], bool]
 ) -> None:
-    """Note in the open record how each finding that is no longer ``present`` has ended.
+    """Note in the open record how each finding that ``is_gone`` has ended.
 
     Call it only if the target was completely compared. Raises PortError; call it again then.
     """
@@ -291,7 +302,7 @@ async def settle_findings(
     covering_change = deps.store.get(ChangeRequest, environment.metadata.namespace, change) if change else None
 
     def with_ending(finding: FindingStatus) -> FindingStatus:
-        stands = UnauthorizedWrite(finding.object, finding.what, finding.changed_by or "") in present
+        stands = not is_gone(UnauthorizedWrite(finding.object, finding.what, finding.changed_by or ""))
         is_compared = not finding.object.startswith("Namespace/") and not finding.revision.startswith(WRITTEN_UNTIL)
         if finding.settled is not None or stands or not is_compared:
             return finding
