@@ -253,3 +253,19 @@ async def test_a_secret_whose_base64_ends_with_a_line_break_is_not_shown_as_chan
     (plan,) = (await fake.status("ChangeRequest", "next"))["plans"]
     assert "version 1.0.0 → 1.1.0" in plan["summary"]
     assert "Secret app" not in plan["summary"]
+
+
+async def test_two_secret_values_with_the_same_example_are_named_as_the_cause(fake: FakeWorld) -> None:
+    def picky(job: HelmJob) -> Rendered:
+        if not password_of(job).startswith("-----"):
+            msg = "db.password is no certificate"
+            raise RenderError(msg)
+        return with_config(job, password_of(job))
+
+    draw(fake, picky)
+    for key, first, second in (("values.yaml", "ONE", "TWO"), ("values.yaml.example", "SAME", "SAME")):
+        values = {"db": {"password": f"-----{first}-----", "token": f"-----{second}-----"}}
+        fake.cluster.configs["Secret", fake.stack, "db", key] = json.dumps(values).encode()
+    promotion = await promoted(fake)
+    assert await fake.phase(promotion) == "RolledBack"
+    assert "give each its own example" in json.dumps(await fake.status("Promotion", promotion))

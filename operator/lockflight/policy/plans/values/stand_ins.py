@@ -42,6 +42,8 @@ class StandIns:
     """Maps each stand-in to the secret value that it replaces."""
 
     values: dict[Scalar, Scalar] = field(default_factory=dict)
+    shared: set[Scalar] = field(default_factory=set)
+    """The examples that were given for several different values. They stand for the last of those."""
 
     def __bool__(self) -> bool:
         return bool(self.values)
@@ -60,6 +62,8 @@ class StandIns:
         if value is None or value == "" or isinstance(value, bool):
             return value
         stand_in = example if type(example) is type(value) and example != "" else self._stand_in_for(value, source)
+        if stand_in == example and self.values.get(stand_in, value) != value:
+            self.shared.add(stand_in)
         self.values[stand_in] = value
         return stand_in
 
