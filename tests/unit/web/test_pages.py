@@ -355,3 +355,18 @@ async def test_the_page_of_an_emergency_names_what_else_holds_it(api: KubeApi, o
     assert f"company-wide freeze {ROOT}/year-end (audit) until it is lifted" in found
     assert "1 cto can override it" in found
     assert found.count("gate Drift: replicas differ") == 1
+
+
+@pytest.mark.parametrize(
+    ("decisions", "is_accepted"),
+    [(["Approved"], True), (["Approved", "Withdrawn"], False), (["Approved", "Rejected"], False), ([], False)],
+    ids=["signed off", "taken back", "rejected later", "nobody was asked"],
+)
+async def test_a_version_is_only_called_accepted_while_it_is(
+    api: KubeApi, opened: Open, decisions: list[str], *, is_accepted: bool
+) -> None:
+    stored = api.get("Promotion", "payments", "payments-2.4.1-uat")
+    by_carol = {"role": "business", "by": "carol", "generation": 1, "planDigest": digest("plan payments-2.4.1-uat")}
+    sign_offs = [{**by_carol, "decision": each} for each in decisions]
+    api.put({**stored, "status": {**stored["status"], "phase": "Succeeded", "signOffs": sign_offs}})
+    assert ("This version was accepted." in await text(await opened("jo"), SIGN_OFF)) == is_accepted
