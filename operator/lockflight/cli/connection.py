@@ -112,6 +112,11 @@ class Connection:
             )
         except (urllib3.exceptions.HTTPError, OSError) as error:
             msg = f"the API server {self.server} is not reachable ({_cause(error)}): {self._advice()}"
+            if isinstance(getattr(error, "reason", error), urllib3.exceptions.ReadTimeoutError):
+                msg = (
+                    f"the API server {self.server} did not answer in time, and may still carry out the request: "
+                    f"try again when it is less busy, or {self._advice()}"
+                )
             raise UnreachableError(msg) from error
 
     def _advice(self) -> str:

@@ -2,8 +2,10 @@
 
 import base64
 import json
+import socket
 import ssl
 import tempfile
+from types import SimpleNamespace
 
 import pytest
 
@@ -121,3 +123,11 @@ def test_unusable_credentials_name_the_file(tmp_path, server, user):
     with pytest.raises(UnreachableError, match="config cannot be used") as raised:
         command(tmp_path, server, user)
     assert "s3cret" not in raised.value.message
+
+
+def test_a_server_that_does_not_answer_is_not_called_unreachable(tmp_path, monkeypatch):
+    monkeypatch.setattr("lockflight.cli.client.TIMEOUT", (10, 0.01))
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        server = SimpleNamespace(direct_url=f"http://127.0.0.1:{silent.getsockname()[1]}")
+        with pytest.raises(UnreachableError, match="did not answer in time, and may still carry out the request"):
+            command(tmp_path, server, {}).metrics()
