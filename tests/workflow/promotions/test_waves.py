@@ -368,15 +368,61 @@ async def test_the_only_cluster_of_a_list_is_rolled_back_when_others_fail_the_re
     assert (await fake.phase(promotion), await waves(fake, promotion)) == ("RolledBack", {"eu": "RolledBack"})
 
 
-async def test_a_release_that_others_have_failed_is_verified_in_no_cluster(fake: FakeWorld) -> None:
-    await regions(fake, exit={"verification": [PEN_TEST]})
-    for version, strategy, result in (("1.0.0", "Uninstall", "Passed"), ("1.1.0", "HelmRollback", "Failed")):
-        promotion = await approved(fake, version, strategy=strategy)
-        await fake.advance(hours=2)
-        await attest(fake, promotion, result=result)
-        await fake.advance(minutes=1)
+@played_once
+async def awaiting_others(world: FakeWorld) -> str:
+    """Others have passed 1.0.0. Both clusters run 1.1.0, for which their result is still missing."""
+    await regions(world, exit={"verification": [PEN_TEST]})
+    first = await approved(world)
+    await world.advance(hours=2)
+    await attest(world, first)
+    await world.advance(minutes=1)
+    promotion = await approved(world, "1.1.0", strategy="HelmRollback")
+    await world.advance(hours=2)
+    return promotion
+
+
+@pytest.mark.parametrize("state", ["AwaitingVerification", "Aborted", "Failed"])
+async def test_a_release_that_others_have_not_passed_is_verified_in_no_cluster(fake: FakeWorld, state: str) -> None:
+    promotion = await awaiting_others(fake)
+    if state == "Aborted":
+        await fake.edit("Promotion", promotion, abort=True)
+    elif state == "Failed":
+        await attest(fake, promotion, result="Failed")
+    await fake.advance(minutes=1)
     rows = (await fake.status("Environment", "production"))["targets"]
-    assert [(row["version"], "verifiedAt" in row) for row in rows] == [("1.1.0", False), ("1.1.0", False)]
+    assert [(row["version"], row["state"], "verifiedAt" in row) for row in rows] == [("1.1.0", state, False)] * 2
     fake.helm.fail(APP)
     await approved(fake, "1.2.0", strategy="HelmRollback")
     assert versions(fake)["eu"] == "1.0.0"
+
+
+async def test_a_release_that_others_have_passed_is_verified_in_all_clusters(fake: FakeWorld) -> None:
+    await attest(fake, await awaiting_others(fake))
+    await fake.advance(minutes=1)
+    rows = (await fake.status("Environment", "production"))["targets"]
+    assert [(row["version"], row["state"], "verifiedAt" in row) for row in rows] == [("1.1.0", "Succeeded", True)] * 2
+
+
+@pytest.mark.parametrize("abort", [False, True])
+async def test_a_release_that_others_have_not_passed_is_rolled_back_everywhere(fake: FakeWorld, abort: bool) -> None:
+    await fake.edit("Promotion", await awaiting_others(fake), abort=abort)
+    await fake.settle()
+    back = await fake.promote(
+        "payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "chg-1.1.0"}
+    )
+    await fake.advance(seconds=10)
+    assert await fake.phase(back) == "Succeeded", await fake.succeeded_message(back)
+    assert versions(fake) == {"eu": "1.0.0", "us": "1.0.0"}
+
+
+@pytest.mark.parametrize("abort", [False, True])
+async def test_a_hotfix_can_be_based_on_a_release_that_others_have_not_passed(fake: FakeWorld, abort: bool) -> None:
+    await fake.edit("Promotion", await awaiting_others(fake), abort=abort)
+    fix = await fake.release("1.1.1", type="Hotfix", basedOn={"name": "payments-1.1.0"})
+    await fake.change("chg-fix", fix, "HelmRollback")
+    promotion = await fake.promote(fix, "production")
+    await fake.settle()
+    await fake.approve("chg-fix")
+    await fake.advance(seconds=10)
+    await fake.advance(hours=2)
+    assert versions(fake) == {"eu": "1.1.1", "us": "1.1.1"}, await fake.succeeded_message(promotion)

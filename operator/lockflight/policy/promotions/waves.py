@@ -80,10 +80,12 @@ def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
         finished_at=wave.verified_at,
         left=None,
     )
-    if status.phase is Phase.FAILED and any(row.role and row.state == "Failed" for row in status.verification):
-        # Others have judged the release in all clusters, so it has failed in this one, too.
+    if status.verified_at is None and any(row.role and row.started_at for row in status.verification):
+        # Others were asked to judge the release in all clusters, so this one shares the fate of the last.
         held = execution.with_fields(started_at=wave.started_at) if execution else None
-        deployed = deployed.with_fields(phase=status.phase, execution=held, verified_at=None)
+        deployed = deployed.with_fields(
+            phase=status.phase, execution=held, verified_at=None, finished_at=status.finished_at
+        )
     return promotion.with_fields(status=deployed)
 
 
