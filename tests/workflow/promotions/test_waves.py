@@ -8,6 +8,9 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.environment import Environment
+from lockflight.api.removals import RemovalOptions
+from lockflight.workflow.releases.related_applications import running_targets
 from tests.workflow.plans.test_configuration import FROM_SECRET, store, with_login
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_external_verification import PEN_TEST, attest
@@ -426,3 +429,15 @@ async def test_a_hotfix_can_be_based_on_a_release_that_others_have_not_passed(fa
     await fake.advance(seconds=10)
     await fake.advance(hours=2)
     assert versions(fake) == {"eu": "1.1.1", "us": "1.1.1"}, await fake.succeeded_message(promotion)
+
+
+async def test_the_removal_of_an_old_copy_hides_no_cluster_from_those_who_ask_what_runs(fake: FakeWorld) -> None:
+    await failed_in_us(fake)
+    deps = fake.process.deps
+    environment = deps.store.get(Environment, "payments", "production")
+    assert environment is not None
+    # After any change in the stack, the first who asks fills the cache.
+    deps.store.put(environment.with_fields(metadata=environment.metadata.with_fields(resource_version="99999")))
+    running_targets(deps, environment.for_removal("payments", RemovalOptions(left_in="eu/old")))
+    rows = running_targets(deps, environment)
+    assert [(row.namespace[:2], row.version) for row in rows] == [("eu", "1.1.0"), ("us", "1.0.0")]

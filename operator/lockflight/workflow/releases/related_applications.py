@@ -175,16 +175,21 @@ def _releases_in_environment(
 
 
 def running_targets(deps: ReadContext, environment: Environment) -> tuple[TargetStatus, ...]:
-    """Return what runs in the environment, including promotions that its status does not show yet."""
+    """Return what runs in the environment, including promotions that its status does not show yet.
+
+    All callers share the answer, so it is about the environment as it is stored now, whichever version or view is
+    passed.
+    """
     stack, name = environment.metadata.namespace, environment.metadata.name
 
     def make() -> tuple[TargetStatus, ...]:
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, name)
         names = {p.spec.release_ref.name for p in promotions}
-        # Only immutable fields are used: application and version.
+        # Callers have read the environment. Of releases, only immutable fields are used: application and version.
         with deps.store.without_tracking():
+            stored = deps.store.get(Environment, stack, name) or environment
             releases = {name: r for name in names if (r := deps.store.get(Release, stack, name)) is not None}
-        return environment_targets(environment, promotions, releases, at_address)
+        return environment_targets(stored, promotions, releases, at_address)
 
     def at_address(
         address: str, shown: Sequence[TargetStatus], promotions: Sequence[Promotion], releases: Mapping[str, Release]
