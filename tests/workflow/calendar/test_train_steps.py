@@ -296,3 +296,12 @@ async def test_bad_input_changes_nothing(fleet, line, exit_code, words):
     result = run(api, *line.split(), clock=clock)
     assert (result.exit_code, api.writes) == (exit_code, [])
     assert words in result.output
+
+
+async def test_the_rules_are_read_once_for_all_promotions_of_a_stack(fleet):
+    api, clock = as_api(fleet)
+    with patch.object(api, "list", wraps=api.list) as listed:
+        said = run(api, "train", "promote", "--env", "production", "--yes", clock=clock).output
+    assert said.count("-production created") == 3
+    # Once for the list, and once for its promotions.
+    assert [(call.args[0].name, call.args[1]) for call in listed.call_args_list].count(("StandardChange", "shop")) == 2

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from lockflight.api.models import AnyObject
 
 _MAX_NAMED = 5
-_kept_lists: ContextVar[dict[object, Any]] = ContextVar("kept_lists")
 
 
 LEASE = "lockflight"
@@ -147,10 +147,24 @@ def _has_ended(promotion: Manifest) -> bool:
     return any(phase.final and phase == (promotion.get("status") or {}).get("phase") for phase in Phase)
 
 
+@dataclass(frozen=True, slots=True)
+class KeptLists:
+    """What ``list_all`` has read. It reads the models in ``renewed`` again each time."""
+
+    renewed: tuple[type[AnyObject], ...] = ()
+    lists: dict[object, Any] = field(default_factory=dict)
+
+
+_kept_lists: ContextVar[KeptLists] = ContextVar("kept_lists")
+
+
 @contextmanager
-def listing_once() -> Iterator[None]:
-    """Within the block, ``list_all`` reads each list only once. Not for what writes or waits."""
-    token = _kept_lists.set({})
+def listing_once(kept: KeptLists | None = None) -> Iterator[None]:
+    """Within the block, ``list_all`` reads each list only once. Not for lists that it writes to, or waits for.
+
+    Blocks with the same ``kept`` share their lists.
+    """
+    token = _kept_lists.set(kept or KeptLists())
     try:
         yield
     finally:
@@ -164,10 +178,10 @@ def list_all[T: AnyObject](
 
     ``selector`` is a label selector.
     """
-    kept, key = _kept_lists.get({}), (id(app), model, namespace, selector)
-    if key not in kept:
-        kept[key] = _read_list(app, model, namespace, selector)
-    objects, unknown = kept[key]
+    kept, key = _kept_lists.get(KeptLists()), (id(app), model, namespace, selector)
+    if key not in kept.lists or model in kept.renewed:
+        kept.lists[key] = _read_list(app, model, namespace, selector)
+    objects, unknown = kept.lists[key]
     _note_unknown_fields(app, model, unknown)
     return sorted(objects, key=lambda o: (o.metadata.namespace, o.metadata.name))
 

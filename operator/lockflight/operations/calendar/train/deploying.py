@@ -23,7 +23,7 @@ from lockflight.operations.calendar.train.topics import topics_of
 from lockflight.operations.changes import raising as changes
 from lockflight.operations.changes.consequences import consequences_in
 from lockflight.operations.common.errors import CliError, InputError, NotFoundError, UnreachableError
-from lockflight.operations.common.objects import create, get
+from lockflight.operations.common.objects import KeptLists, create, get, listing_once
 from lockflight.operations.promotions import rollbacks
 from lockflight.operations.promotions.promoting import ensure_promotion, requires_change
 from lockflight.operations.promotions.repeated_rollbacks import describe_order, rolled_back_already
@@ -47,10 +47,13 @@ def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
     if members and environment not in names:
         msg = f"no stack on this train has an environment {environment}: they have {', '.join(names)}"
         raise NotFoundError(msg)
-    return (_promotion(each, environment) for each in members if environment in each.objects.effective_environments)
+    # Each promotion changes what the next one finds, but not the rules.
+    rules = KeptLists(renewed=(Promotion, Release, ChangeRequest))
+    concerned = (each for each in members if environment in each.objects.effective_environments)
+    return (_promotion(each, environment, rules) for each in concerned)
 
 
-def _promotion(member: Member, environment: str) -> Item:
+def _promotion(member: Member, environment: str, rules: KeptLists) -> Item:
     there = [each for each in member.promotions if each.spec.environment_ref.name == environment]
     under_way = next((each for each in there if not each.status.has_ended and not each.spec.abort), None)
     gives_way = under_way is not None and any(each.reason in reasons.GIVES_WAY for each in under_way.status.gates)
@@ -72,7 +75,8 @@ def _promotion(member: Member, environment: str) -> Item:
         topics.append(f"its sign-off was withdrawn: {withdrawal}")
 
     def act(_answers: Answers, _chosen: Sequence[Item]) -> str:
-        promotion, result = ensure_promotion(member.app, member.name, environment, None, Action.DEPLOY)
+        with listing_once(rules):
+            promotion, result = ensure_promotion(member.app, member.name, environment, None, Action.DEPLOY)
         return f"promotion {promotion['metadata']['name']} {result}"
 
     basis = (member.release.metadata.uid, member.release.status.digest)
