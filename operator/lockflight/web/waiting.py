@@ -261,6 +261,10 @@ async def _is_accepted(visit: Visit, objects: ReadableObjects, task: Task) -> bo
     ):
         change = objects.get(ChangeRequest, task.namespace, step.object.name)
         return step.object.kind == CHANGE_REQUEST.name and change is not None and change.is_emergency
+    if step is not None and step.action is StepAction.REPAIR and step.builds_a_version:
+        # Release managers promote as the team does, but another version is not theirs to create.
+        may_create = await person.may(Right("create", RELEASE.plural, task.namespace))
+        return may_create or not await _is_release_manager(visit, task.namespace)
     if step is not None and step.action is StepAction.PROMOTE and step.environment is not None:
         return bool(await person.may_promote(task.namespace, [step.environment]))
     if step is None or step.action is not StepAction.UNHOLD or step.object.kind != FREEZE_WINDOW.name:
@@ -270,4 +274,8 @@ async def _is_accepted(visit: Visit, objects: ReadableObjects, task: Task) -> bo
         return False
     # Teams and the CAB can end the hold of a train, too, but it is not their turn.
     is_meant = freeze.spec.train is None or freeze.metadata.creator == person.name
-    return is_meant or bool(await person.roles(_VERBS[StepAction.REVIEW], task.namespace, [RELEASE_MANAGER]))
+    return is_meant or await _is_release_manager(visit, task.namespace)
+
+
+async def _is_release_manager(visit: Visit, stack: str) -> bool:
+    return bool(await visit.person.roles(_VERBS[StepAction.REVIEW], stack, [RELEASE_MANAGER]))

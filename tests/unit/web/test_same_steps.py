@@ -23,7 +23,7 @@ from lockflight.workflow.notifications.requests import decisions, reviews
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.conftest import kubeconfig_for
 from tests.workflow.company import Company, beginning, live
-from tests.workflow.fixes import NEW
+from tests.workflow.fixes import NEW, candidate_is_live
 from tests.workflow.world import ROOT
 
 CHANGE = "payments-1.1.0-production"
@@ -49,6 +49,7 @@ async def pages_of(bank: Company, folder: Path) -> AsyncIterator[Read]:
     """Reads a page as a person."""
     people = {name: FakeUser(name, rights=READ | rights) for name, rights in RIGHTS.items()}
     people["carl"] = FakeUser("carl", rights=READ | RIGHTS["cab"])
+    people["maya"] = FakeUser("maya", rights=READ | RIGHTS["requester"] | {"review approvalroles/release-manager"})
     manifests = [each for each in bank.cluster.all_raw() if each["kind"] != "AuditRecord"]
     api, objects = KubeApi(*manifests, people=people), Objects()
     for (kind, _, _), manifest in api.objects.items():
@@ -206,3 +207,13 @@ async def test_commands_that_wait_or_list_the_agenda_name_the_first_step(tmp_pat
         "cab agenda",
     ):
         assert first in " ".join((await bank.run("jo", line, exit_code=None)).split()), line
+
+
+async def test_a_release_manager_is_not_asked_for_a_version_that_they_cannot_create(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    await candidate_is_live(bank)
+    await bank.run("jo", "rollback payments --env production --reason Slow --yes")
+    async with pages_of(bank, tmp_path) as read:
+        for person, is_asked in (("requester", True), ("maya", False)):
+            tasks = (await read(person, "/")).partition("Waits for you")[2].partition("</section>")[0]
+            assert ("a fixed version of payments" in words(tasks)) == is_asked, person
