@@ -217,3 +217,13 @@ async def test_a_release_manager_is_not_asked_for_a_version_that_they_cannot_cre
         for person, is_asked in (("requester", True), ("maya", False)):
             tasks = (await read(person, "/")).partition("Waits for you")[2].partition("</section>")[0]
             assert ("a fixed version of payments" in words(tasks)) == is_asked, person
+
+
+async def test_the_agenda_names_all_that_an_emergency_has_not_passed_as_skipped(tmp_path: Path) -> None:
+    bank = await live(tmp_path)
+    await an_emergency(bank)
+    await bank.run("erin", "approve inc --role ecab")
+    async with pages_of(bank, tmp_path) as read:
+        agenda = words(await read("cab", "/cab"))
+    assert "has not passed system-test, uat" in agenda
+    assert "but it skipped uat and the sign-offs in system-test" in agenda

@@ -233,8 +233,9 @@ def risk_caveat(change: ChangeRequest, story: Story) -> str:
     if status.risk is None or status.risk.effective is RiskLevel.HIGH:
         return ""
     caveats = []
-    if skipped := dict.fromkeys(each.upstream for each in status.debts if each.gate == Bypass.ORDER and each.upstream):
-        caveats.append(f"skipped {', '.join(reversed(skipped))}")
+    environments, unsigned = _skipped_in(change, Bypass.ORDER), _skipped_in(change, Bypass.SIGN_OFFS)
+    if skipped := " and ".join(filter(None, (environments, unsigned and f"the sign-offs in {unsigned}"))):
+        caveats.append(f"skipped {skipped}")
     elif status.not_passed and Bypass.ORDER in (status.may_skip or ()):
         caveats.append(f"is an emergency that has not passed {status.not_passed}")
     if change.spec.access:
@@ -244,6 +245,12 @@ def risk_caveat(change: ChangeRequest, story: Story) -> str:
     if contained := dict.fromkeys(each.release for each in events if each.predecessor and each.type in _TAKEN_BACK):
         caveats.append(f"contains the rolled-back {', '.join(map(str, contained))}")
     return f"but it {', and '.join(caveats)}" if caveats else ""
+
+
+def _skipped_in(change: ChangeRequest, gate: Bypass) -> str:
+    """The earlier environments for which an emergency has skipped that gate."""
+    names = dict.fromkeys(each.upstream for each in change.status.debts if each.gate == gate and each.upstream)
+    return ", ".join(reversed(names))
 
 
 def risk_reasons(change: ChangeRequest) -> list[str]:
