@@ -27,7 +27,7 @@ from lockflight.demo.bank.opening import open_bank
 from lockflight.demo.narrator import DemoError, Narrator
 from lockflight.devcluster import ADMIN, DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
 from lockflight.devcluster.deployers import ensure_argocd_server, ensure_deployers, ensure_sample_stack
-from lockflight.devcluster.external import describe_choice, discard_state, open_cluster, push_chart
+from lockflight.devcluster.external import describe_choice, discard_state, open_cluster, push_chart, stop_cluster
 from lockflight.devcluster.install import install_programs, tools_for
 from lockflight.devcluster.metrics import ensure_metrics, find_prometheus
 from lockflight.devcluster.operator import (
@@ -275,7 +275,7 @@ def logs(name: str, program: str, follow: bool, lines: int) -> None:  # noqa: FB
 @_plain_errors
 def down(name: str, purge: bool) -> None:  # noqa: FBT001  click passes flags by name
     """Stop every program of the cluster. `lockflight dev up` continues with the same data."""
-    Cluster.attach(default_state(name)).down(purge=purge)
+    stop_cluster(default_state(name), purge=purge)
     click.echo(f"{name} is down" + ("; its state is deleted" if purge else ""))
 
 

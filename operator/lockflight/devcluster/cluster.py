@@ -110,7 +110,11 @@ class Cluster(Access):
     @classmethod
     def attach(cls, state: Path) -> Cluster:
         """The cluster of a state folder, running or not. Raises `NotUpError` if there is none."""
-        return cls(Supervisor.attach(Layout(state.resolve())))
+        found = Supervisor.attach(Layout(state.resolve()))
+        if not found.record.is_embedded:
+            msg = f"the cluster in {state} is not an embedded one: use the kubeconfigs in that folder"
+            raise DevClusterError(msg)
+        return cls(found)
 
     @property
     def registry(self) -> str:

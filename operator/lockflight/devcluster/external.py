@@ -125,12 +125,7 @@ class ExternalCluster(Access):
         self._supervisor.stop()
         if self._kind_name:
             _run(["kind", "delete", "cluster", "--name", self._kind_name])
-        if purge:
-            shutil.rmtree(self._layout.root)
-            return
-        # Only the logs are worth keeping. These folders hold credentials of a cluster that may still exist.
-        for folder in (self._layout.pki, self._layout.kubeconfig(ADMIN).parent):
-            shutil.rmtree(folder, ignore_errors=True)
+        _clean_up(self._supervisor, purge=purge)
 
     def _start(self, people: Sequence[Person], *, detached: bool, progress: Callable[[str], None]) -> None:
         try:
@@ -167,6 +162,16 @@ class ExternalCluster(Access):
                 return certificate
             time.sleep(0.1)
         raise NotReadyError(name, _SIGNING_PATIENCE, f"no controller signs for {_SIGNER}")
+
+
+def _clean_up(stopped: Supervisor, *, purge: bool) -> None:
+    layout = stopped.layout
+    if purge:
+        shutil.rmtree(layout.root)
+    elif not stopped.record.is_embedded:
+        # Only the logs are worth keeping. These folders hold credentials of a cluster that may still exist.
+        for folder in (layout.pki, layout.kubeconfig(ADMIN).parent):
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def _run(argv: list[str]) -> str:
@@ -239,13 +244,19 @@ def describe_choice() -> str:
     return f"Installing Lockflight into context {context}."
 
 
+def stop_cluster(state: Path, *, purge: bool) -> None:
+    """Stop the recorded programs of any kind of cluster. `purge` also deletes its folder. Raises `NotUpError`."""
+    supervisor = Supervisor.attach(Layout(state.resolve()))
+    with exclusive(supervisor.layout.lock):
+        if supervisor.reload():
+            supervisor.stop()
+            _clean_up(supervisor, purge=purge)
+
+
 def discard_state(state: Path) -> None:
     """Stop what runs on this machine for a state folder of any kind of cluster, and delete the folder."""
-    layout = Layout(state.resolve())
-    if layout.record.is_file():
-        with exclusive(layout.lock):
-            Supervisor.attach(layout).stop()
-            shutil.rmtree(layout.root)
+    if Layout(state).record.is_file():
+        stop_cluster(state, purge=True)
 
 
 def open_cluster(

@@ -124,6 +124,11 @@ class Record:
     real_node: bool = False
     """Whether the cluster has a real node instead of fake ones."""
 
+    @property
+    def is_embedded(self) -> bool:
+        """Whether the control plane runs here. For any other cluster, only the registry does."""
+        return "kube-apiserver" in self.ports
+
     def with_process(self, name: str, process: Process) -> Record:
         """Add or replace a process."""
         return replace(self, processes={**self.processes, name: process})

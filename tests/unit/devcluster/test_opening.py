@@ -1,4 +1,4 @@
-"""Errors when a cluster cannot be opened."""
+"""Errors when a cluster cannot be opened, and what becomes of its state folder."""
 
 from pathlib import Path
 
@@ -6,9 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 from lockflight.cli.dev import dev
+from lockflight.devcluster import state
 from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.external import open_cluster
-from lockflight.devcluster.state import DevClusterError, ToolsMissingError
+from lockflight.devcluster.state import DevClusterError, Layout, ToolsMissingError
+from lockflight.devcluster.supervisor import Record
 
 
 def test_an_unknown_kind_of_cluster_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,3 +33,38 @@ def test_commands_on_no_cluster_say_what_to_do(command: str, monkeypatch: pytest
     assert outcome.exit_code == 1
     assert "run `lockflight dev up`" in outcome.output
     assert not list(tmp_path.iterdir())
+
+
+@pytest.fixture
+def clusters(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
+    """The folder of all clusters. Each one writes its record, and fails before it starts a program."""
+
+    def start(cluster: Cluster, **_: object) -> None:
+        cluster._supervisor.record.save(Layout(cluster.state))
+        raise DevClusterError("it has started")
+
+    monkeypatch.setattr(state, "_work_folder", lambda: tmp_path)
+    monkeypatch.setattr("lockflight.devcluster.cluster.require_tools", lambda *_: None)
+    monkeypatch.setattr(Cluster, "_start", start)
+    monkeypatch.delenv("LOCKFLIGHT_CLUSTER", raising=False)
+    return tmp_path / "dev"
+
+
+@pytest.mark.parametrize("options", [(), ("--purge",)])
+def test_down_deletes_the_credentials_that_the_demo_kept_of_a_chosen_cluster(
+    clusters: Path, options: tuple[str, ...]
+) -> None:
+    layout = Layout(clusters / "demo")
+    state.private_folder(layout.kubeconfig("admin").parent)
+    layout.kubeconfig("admin").touch()
+    Record(clusters, 0, {"registry": 20_000}).save(layout)
+    assert "is not an embedded one" in CliRunner().invoke(dev, ["status", "--name", "demo"]).output
+    assert "demo is down" in CliRunner().invoke(dev, ["down", "--name", "demo", *options]).output
+    assert not layout.kubeconfig("admin").exists()
+    assert layout.root.exists() == (not options)
+
+
+def test_down_keeps_the_credentials_of_an_embedded_cluster(clusters: Path) -> None:
+    CliRunner().invoke(dev, ["up"])
+    assert "default is down" in CliRunner().invoke(dev, ["down"]).output
+    assert (clusters / "default/pki/ca.key").exists()
