@@ -39,7 +39,7 @@ from lockflight.devcluster.operator import (
     start,
 )
 from lockflight.devcluster.programs import OPERATOR
-from lockflight.devcluster.state import CLIENT_TOOLS, CONTROL_PLANE, Layout, default_state, tail
+from lockflight.devcluster.state import CLIENT_TOOLS, CONTROL_PLANE, Layout, default_state, private_folder, tail
 from lockflight.devcluster.targets import connect, install_target
 from lockflight.devcluster.tickets import ensure_tickets
 from lockflight.operations.common.errors import CliError
@@ -156,7 +156,7 @@ def up(
         find_prometheus()
     install_programs()
     cluster = Cluster.up(
-        default_state(name),
+        _own_state(name),
         nodes=nodes,
         people=DEMO_PEOPLE,
         tools=tools_for(default_state(name), kubernetes),
@@ -183,6 +183,15 @@ def up(
         click.echo(f"\n{ensure_sample_stack(cluster, deployer, name)}")
 
 
+def _own_state(name: str) -> Path:
+    """The state folder of a cluster. A new one is marked, so that no demo replaces it."""
+    layout = Layout(default_state(name))
+    if not layout.record.is_file():
+        private_folder(layout.root)
+        layout.from_dev_up.touch()
+    return layout.root
+
+
 def _start_several(names: str, nodes: int, kubernetes: str | None) -> None:
     """Start a hub and its target clusters, and connect them."""
     hub_name, *other_names = names.split(",")
@@ -192,7 +201,7 @@ def _start_several(names: str, nodes: int, kubernetes: str | None) -> None:
     started = {}
     for name in (hub_name, *other_names):
         click.echo(f"cluster {name}:")
-        state = default_state(name)
+        state = _own_state(name)
         tools = tools_for(state, kubernetes)
         started[name] = Cluster.up(
             state, nodes=nodes, people=DEMO_PEOPLE, tools=tools, detached=True, progress=click.echo

@@ -254,9 +254,18 @@ def stop_cluster(state: Path, *, purge: bool) -> None:
 
 
 def discard_state(state: Path) -> None:
-    """Stop what runs on this machine for a state folder of any kind of cluster, and delete the folder."""
-    if Layout(state).record.is_file():
-        stop_cluster(state, purge=True)
+    """Make room for a demo by deleting an earlier one. Raises `DevClusterError` for a cluster of the user's own."""
+    layout = Layout(state)
+    if not layout.record.is_file():
+        layout.from_dev_up.unlink(missing_ok=True)
+        return
+    if layout.from_dev_up.exists():
+        msg = (
+            f"the demo would delete cluster {state.name}, which lockflight dev up has created: choose another --name, "
+            f"or delete it: lockflight dev down --name {state.name} --purge"
+        )
+        raise DevClusterError(msg)
+    stop_cluster(state, purge=True)
 
 
 def open_cluster(

@@ -227,6 +227,11 @@ class Layout:
         return self.root / "lock"
 
     @property
+    def from_dev_up(self) -> Path:
+        """An empty file, if `lockflight dev up` has created the cluster. The demo does not replace such a one."""
+        return self.root / "from-dev-up"
+
+    @property
     def admission(self) -> Path:
         """An optional AdmissionConfiguration for the API server, read when the cluster starts."""
         return self.root / "admission.yaml"

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lockflight.cli.dev import dev
+from lockflight.cli.dev import demo, dev
+from lockflight.demo.bank import opening
 from lockflight.devcluster import state
 from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.external import open_cluster
@@ -46,8 +47,35 @@ def clusters(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     monkeypatch.setattr(state, "_work_folder", lambda: tmp_path)
     monkeypatch.setattr("lockflight.devcluster.cluster.require_tools", lambda *_: None)
     monkeypatch.setattr(Cluster, "_start", start)
+    monkeypatch.setattr(opening.signal, "signal", lambda *_: None)
+    monkeypatch.setattr(opening.structlog, "configure", lambda **_: None)
     monkeypatch.delenv("LOCKFLIGHT_CLUSTER", raising=False)
     return tmp_path / "dev"
+
+
+@pytest.mark.parametrize(
+    ("up", "name", "options"),
+    [
+        ("--name mine", "mine", "--name mine"),
+        ("--name mine", "mine", "--bank --name mine"),
+        ("--clusters demo-prod,other", "demo-prod", ""),
+    ],
+)
+def test_the_demo_deletes_no_cluster_that_dev_up_has_created(clusters: Path, up: str, name: str, options: str) -> None:
+    assert "it has started" in CliRunner().invoke(dev, ["up", *up.split()]).output
+    (work := clusters / name / "work").touch()
+    outcome = CliRunner().invoke(demo, options.split())
+    assert work.exists()
+    assert outcome.exit_code == 1
+    assert f"lockflight dev down --name {name} --purge" in outcome.output
+
+
+def test_the_demo_replaces_its_own_cluster_even_if_dev_up_has_started_that_again(clusters: Path) -> None:
+    CliRunner().invoke(demo)
+    CliRunner().invoke(dev, ["up", "--name", "demo"])
+    (work := clusters / "demo/work").touch()
+    assert "it has started" in CliRunner().invoke(demo).output
+    assert not work.exists()
 
 
 @pytest.mark.parametrize("options", [(), ("--purge",)])
