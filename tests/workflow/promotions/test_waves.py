@@ -441,3 +441,25 @@ async def test_the_removal_of_an_old_copy_hides_no_cluster_from_those_who_ask_wh
     running_targets(deps, environment.for_removal("payments", RemovalOptions(left_in="eu/old")))
     rows = running_targets(deps, environment)
     assert [(row.namespace[:2], row.version) for row in rows] == [("eu", "1.1.0"), ("us", "1.0.0")]
+
+
+@pytest.mark.parametrize("result", ["Passed", "Failed"])
+async def test_others_also_judge_the_clusters_that_another_try_has_skipped(fake: FakeWorld, result: str) -> None:
+    await regions(fake, exit={"verification": [PEN_TEST]})
+    first = await approved(fake)
+    await fake.advance(hours=2)
+    await attest(fake, first)
+    await fake.advance(minutes=1)
+    await approved(fake, "1.1.0", strategy="HelmRollback")
+    fake.helm.fail(APP)
+    await fake.advance(hours=2)
+    again = await fake.promote("payments-1.1.0", "production", name="again")
+    await fake.advance(seconds=10)
+    assert await waves(fake, again) == {"eu": "Unchanged", "us": "Deployed"}
+    await attest(fake, again, result=result)
+    await fake.advance(minutes=1)
+    rows = (await fake.status("Environment", "production"))["targets"]
+    assert [(row["version"], "verifiedAt" in row) for row in rows] == [("1.1.0", result == "Passed")] * 2
+    fake.helm.fail(APP)
+    await approved(fake, "1.2.0", strategy="HelmRollback")
+    assert versions(fake)["eu"] == ("1.1.0" if result == "Passed" else "1.0.0")

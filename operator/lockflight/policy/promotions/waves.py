@@ -45,13 +45,17 @@ def current_cluster(promotion: Promotion | Request) -> str:
     return cluster_of(status.plan.namespace) if status.plan else ""
 
 
-def promotion_in(environment: Environment, promotion: Promotion) -> Promotion:
+def promotion_in(environment: Environment, promotion: Promotion, unverified: Sequence[Promotion] = ()) -> Promotion:
     """The promotion with what it did in the cluster that is selected in ``environment``."""
-    return _in_cluster(environment.cluster, promotion) if promotion.status.waves or environment.clusters else promotion
+    has_clusters = promotion.status.waves or environment.clusters
+    return _in_cluster(environment.cluster, promotion, unverified) if has_clusters else promotion
 
 
-def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
-    """Return the promotion as if it had only this cluster, with the phase, times, and components of that wave."""
+def _in_cluster(cluster: str, promotion: Promotion, unverified: Sequence[Promotion]) -> Promotion:
+    """Return the promotion as if it had only this cluster, with the phase, times, and components of that wave.
+
+    ``unverified`` is what ``_unverified_by_others`` finds among the promotions into the same environment.
+    """
     status, plan = promotion.status, promotion.status.plan
     if plan is None:
         return promotion
@@ -80,7 +84,8 @@ def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
         finished_at=wave.verified_at,
         left=None,
     )
-    if status.verified_at is None and any(row.role and row.started_at for row in status.verification):
+    is_judged_later = any(_continues(each, promotion, cluster) for each in unverified)
+    if _unverified_by_others([promotion]) or (is_judged_later and status.verified_at is None):
         # Others were asked to judge the release in all clusters, so this one shares the fate of the last.
         held = execution.with_fields(started_at=wave.started_at) if execution else None
         deployed = deployed.with_fields(
@@ -89,16 +94,32 @@ def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
     return promotion.with_fields(status=deployed)
 
 
+def _unverified_by_others(promotions: Iterable[Promotion]) -> list[Promotion]:
+    """The promotions to several clusters whose external verifications have begun, but have not passed."""
+    unverified = (each for each in promotions if each.status.waves and each.status.verified_at is None)
+    return [each for each in unverified if any(row.role and row.started_at for row in each.status.verification)]
+
+
+def _continues(retry: Promotion, promotion: Promotion, cluster: str) -> bool:
+    """Whether ``retry`` has skipped the cluster because ``promotion`` had deployed its release there."""
+    has_skipped = any(wave.cluster == cluster and wave.state == "Unchanged" for wave in retry.status.waves)
+    is_later = start_order(retry) > start_order(promotion)
+    return has_skipped and is_later and retry.spec.release_ref.name == promotion.spec.release_ref.name
+
+
 def promotions_in(environment: Environment, promotions: Sequence[Promotion]) -> Sequence[Promotion]:
     """All promotions with what they did in the selected cluster; the same object if there was never more than one."""
     if not environment.clusters and not any(p.status.waves for p in promotions):
         return promotions
-    return tuple(promotion_in(environment, p) for p in promotions)
+    unverified = _unverified_by_others(promotions)
+    return tuple(promotion_in(environment, p, unverified) for p in promotions)
 
 
 def promotions_at(address: str, promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
     """The promotions into one namespace, with what they did there. Helm counts revisions in each one separately."""
-    there = (_in_cluster(cluster_of(address), each) if each.status.waves else each for each in promotions)
+    given = tuple(promotions)
+    cluster, unverified = cluster_of(address), _unverified_by_others(given)
+    there = (_in_cluster(cluster, each, unverified) if each.status.waves else each for each in given)
     return tuple(each for each in there if each.status.plan is None or each.status.plan.namespace == address)
 
 
@@ -108,8 +129,8 @@ def _by_address(promotions: Iterable[Promotion]) -> Mapping[str, Sequence[Promot
         if (plan := promotion.status.plan) is not None:
             addresses = (address_of(wave.cluster, namespace_in(plan.namespace)) for wave in promotion.status.waves)
             for address in {plan.namespace, *addresses}:
-                found[address] += promotions_at(address, [promotion])
-    return found
+                found[address].append(promotion)
+    return {address: promotions_at(address, concerned) for address, concerned in found.items()}
 
 
 _Statuses = Callable[[str, Sequence[TargetStatus], Sequence[Promotion], Mapping[str, Release]], Sequence[TargetStatus]]
