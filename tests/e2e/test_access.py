@@ -1,6 +1,8 @@
 """Access to target namespaces, and data policy, on a real API server."""
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -8,6 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
+from lockflight.api.common import BREAK_GLASS_UNTIL_ANNOTATION
+from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.clocked import MovableClock
 from tests.e2e.stack import Stack, advance_until, eventually
 
@@ -60,7 +64,7 @@ def _may(stack: Stack, group: str, *what: str) -> bool:
 def _bindings(stack: Stack) -> dict[str, list[str]]:
     """The bindings that Lockflight created in production, with their subjects."""
     listed = stack.objects("rolebindings", labels="lockflight.dev/access", namespace=f"{stack.name}-production")
-    return {o["metadata"]["name"]: [s["name"] for s in o["subjects"]] for o in listed}
+    return {o["metadata"]["name"]: [s["name"] for s in o.get("subjects", ())] for o in listed}
 
 
 def test_forbidden_data_is_named_with_the_object_that_refers_to_it(stack: Stack) -> None:
@@ -107,7 +111,7 @@ def test_access_follows_the_spec_and_manual_access_closes_the_gate(stack: Stack,
     eventually(lambda: not _may(stack, "auditors", "list", "pods"), "auditors to be out")
 
 
-def test_an_approved_emergency_grants_temporary_access(stack: Stack, clock: MovableClock) -> None:
+def _let_firefighters_in(stack: Stack) -> None:
     stack.install([{"name": "production", "tier": "Production", "spec": PRODUCTION}], people=PEOPLE)
     subjects = [{"kind": "Group", "name": "firefighters"}]
     box = {"environment": "production", "level": "Edit", "duration": "10m", "subjects": subjects}
@@ -122,11 +126,68 @@ def test_an_approved_emergency_grants_temporary_access(stack: Stack, clock: Mova
     seen = stack.status("lfchg", "chg-77")["planDigest"]
     stack.append("erin", "lfchg", "chg-77", "approvals", {"role": "ecab", "decision": "Approved", "planDigest": seen})
     eventually(lambda: "lockflight-access-edit-chg-77" in _bindings(stack), "firefighters to be let in")
+
+
+def _recorded(stack: Stack) -> set[str]:
+    records = stack.objects("lfaudit", labels=f"lockflight.dev/stack={stack.name}", namespace="lockflight-system")
+    return {record["spec"]["action"] for record in records}
+
+
+@contextmanager
+def _refusing_records(stack: Stack) -> Iterator[None]:
+    """The API server refuses all audit records and changes, and, to show when that has begun, a ConfigMap."""
+    head = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "outage"}}
+    rules = [
+        {"apiGroups": ["lockflight.dev"], "resources": ["auditrecords", "changerequests"]},
+        {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["probe"]},
+    ]
+    matched = {"resourceRules": [{**each, "apiVersions": ["*"], "operations": ["CREATE"]} for each in rules]}
+    policy = {"matchConstraints": matched, "validations": [{"expression": "false"}]}
+    binding = {"policyName": "outage", "validationActions": ["Deny"]}
+    objects = yaml.safe_dump_all(
+        [
+            {**head, "kind": "ValidatingAdmissionPolicy", "spec": policy},
+            {**head, "kind": "ValidatingAdmissionPolicyBinding", "spec": binding},
+        ]
+    )
+
+    def has_begun() -> bool:
+        try:
+            stack.kubectl("create", "configmap", "probe", "--dry-run=server")
+        except CommandFailedError:
+            return True
+        return False
+
+    stack.kubectl("create", "-f", "-", stdin=objects)
+    try:
+        eventually(has_begun, "the API server to refuse records")
+        yield
+    finally:
+        stack.kubectl("delete", "-f", "-", stdin=objects)
+
+
+def test_an_approved_emergency_grants_temporary_access(stack: Stack, clock: MovableClock) -> None:
+    _let_firefighters_in(stack)
     clock.move_to(clock.now() + timedelta(minutes=10))
     eventually(lambda: "lockflight-access-edit-chg-77" not in _bindings(stack), "the time to be over")
+    eventually(lambda: {"AccessGranted", "AccessEnded"} <= _recorded(stack), "both to be on record")
 
-    def sealed() -> set[str]:
-        records = stack.objects("lfaudit", labels=f"lockflight.dev/stack={stack.name}", namespace="lockflight-system")
-        return {record["spec"]["action"] for record in records}
 
-    eventually(lambda: {"AccessGranted", "AccessEnded"} <= sealed(), "both to be on record")
+@pytest.mark.usefixtures("incident_managers")
+def test_access_ends_while_nothing_can_be_recorded(stack: Stack, clock: MovableClock) -> None:
+    target, ends = f"{stack.name}-production", {"AccessEnded", "GuardOpened", "GuardClosed"}
+    _let_firefighters_in(stack)
+    eventually(lambda: "AccessGranted" in _recorded(stack), "the access to be on record")
+    with _refusing_records(stack):
+        opened = stack.lockflight("guard", "open", target, "--reason", "INC-77", "--for", "3h", person="ines")
+        assert opened.returncode == 0, opened.stderr
+        clock.move_to(clock.now() + timedelta(hours=4))
+        advance_until(
+            clock,
+            lambda: BREAK_GLASS_UNTIL_ANNOTATION not in stack.get("namespace", target)["metadata"]["annotations"],
+            "the guard to close",
+        )
+        advance_until(clock, lambda: _bindings(stack).get("lockflight-access-edit-chg-77") == [], "the access to end")
+        assert not ends & _recorded(stack)
+    advance_until(clock, lambda: ends <= _recorded(stack), "all of it to be on record")
+    eventually(lambda: "lockflight-access-edit-chg-77" not in _bindings(stack), "the empty binding to go")
