@@ -43,7 +43,9 @@ class Watchers(Rulers):
                 self._alone |= only_obstacle(status)
         for environment in (UAT, PRODUCTION):
             shown = self.stage.objects["Environment", stage.stack, environment].get("status", {}).get("targets", ())
-            checks.check_shown(facts, environment, {each["application"]: each["version"] for each in shown})
+            # In state Mixed, only the components say what runs. These applications have one.
+            versions = {each["application"]: each.get("components", [each])[0]["version"] for each in shown}
+            checks.check_shown(facts, environment, versions)
         return self._alone
 
     async def look_back(self) -> None:

@@ -555,7 +555,9 @@ class Case:
         higher = [each for each in (runs, *failed) if each is not None and each.order > release.order]
         if higher:
             is_later = not self.is_strict and self.train_number(higher[0]) > self.train_number(release)
-            if self.is_production or not (self.routes or is_later):
+            is_approved = any(map(self.reading.is_approved, self._open_changes))
+            takes_place_back = not self.is_strict and is_approved and not self._is_wanted(higher[0])
+            if self.is_production or not (self.routes or is_later or takes_place_back):
                 yield Obstacle(29 if self.target.left else 3, "downgrade", f"{higher[0].name} was deployed there")
         elif (
             self.is_strict
