@@ -761,6 +761,28 @@ class TargetStatus(Schema):
     )
     adopted: bool | None = Field(None, description="true: the release was adopted as it ran, and not tested.")
 
+    @property
+    def running_versions(self) -> tuple[str, ...]:
+        """The versions that run. After a failure, ``version`` need not be among them."""
+        mixed = (version for each in self.components or () for version in each.live_versions or (each.version,))
+        return tuple(dict.fromkeys(mixed)) or (self.version,)
+
+    @property
+    def running_releases(self) -> tuple[str, ...]:
+        """The releases of which something runs, beginning with ``release`` unless a failure has replaced all of it."""
+        names = dict.fromkeys(each.release for each in self.components or () if each.release)
+        return tuple(sorted(names, key=lambda name: name != self.release)) or (self.release,)
+
+    @property
+    def shown_version(self) -> str:
+        """The version that runs, as people are told it."""
+        return " / ".join(self.running_versions)
+
+    @property
+    def shown_release(self) -> str:
+        """The release that runs, or what a failure has left instead."""
+        return f"{self.application} {self.shown_version} (Mixed)" if self.components else self.release
+
 
 # The default status, which the API server shows until the operator has written one.
 _NOT_PROCESSED: dict[str, Any] = {

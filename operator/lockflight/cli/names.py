@@ -219,10 +219,11 @@ def _application_meant(app: Session, name: str, environment: str | None) -> str:
     application = application_of(app, name)
     if application is None or releases_of_application(app, name):
         return name
-    if environment and (running := runs_there(app, get(app, Environment, environment), application).release) != name:
+    running = runs_there(app, get(app, Environment, environment), application) if environment else None
+    if running is not None and name not in running.running_releases:
         msg = (
-            f"{environment} runs {running}, not {name}: give the application {application}, and for a rollback to "
-            f"{name}, add --to {name}"
+            f"{environment} runs {running.shown_release}, not {name}: give the application {application}, and for a "
+            f"rollback to {name}, add --to {name}"
         )
         raise click.UsageError(msg)
     app.note(f"{name} means its application {application}")

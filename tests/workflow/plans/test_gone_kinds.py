@@ -56,6 +56,7 @@ async def test_after_a_failed_back_out_the_board_has_the_version_of_the_live_obj
     (target,) = (await fake.status("Environment", "integration"))["targets"]
     assert (target["state"], target["components"][0]["liveVersions"]) == ("Mixed", ["1.1.0"])
     assert "mixed [payments-app 1.1.0 (incomplete)]" in (await run_as(fake, "jo", ["board"], fake.stack)).output
+    assert (await fake.status("Environment", "integration"))["running"] == "payments 1.1.0 (Mixed)"
 
     fake.helm.gone, fake.helm.mutate, fake.helm.on_rollback = set(), lambda obj: obj, lambda: None
     await run_as(fake, "jo", ["rollback", "payments", "--env", "integration"], fake.stack)

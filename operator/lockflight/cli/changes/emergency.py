@@ -168,7 +168,7 @@ def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, gi
 def remove(app: App, *, application: str, environment: str, **given: Any) -> None:
     """Uninstall an application from an environment. What holds data stays."""
     target = get(app, Environment, environment)
-    release = get(app, Release, runs_there(app, target, application).release)
+    release = get(app, Release, runs_there(app, target, application).running_releases[0])
     _take_back(app, Order(action=Action.REMOVE, release=release, environment=environment), target, given)
 
 

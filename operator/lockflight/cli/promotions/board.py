@@ -265,7 +265,7 @@ def _show_health(stack: Stack) -> None:
     if totals:
         note(f"ready replicas: {', '.join(totals)}")
     lines = [
-        f"{target.application} {target.version} in {environment.metadata.name}"
+        f"{target.application} {target.shown_version} in {environment.metadata.name}"
         f"{f' ({cluster})' if (cluster := cluster_of(target.namespace)) else ''}: {describe_health(health)}"
         for environment, target, health in checked
         if health.state is not HealthState.HEALTHY or health.crashes is not None

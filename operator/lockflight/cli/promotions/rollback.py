@@ -148,7 +148,7 @@ def rollback(
     retreat = choose_retreat(app, target, running, named)
     retreat = with_values(retreat, given)
     request = replace(_request(retreat.action, retreat.release, target, given), **values_asked_for(given))
-    origin = "" if running.release == retreat.release.metadata.name else f" from {running.release}"
+    origin = "" if running.release == retreat.release.metadata.name else f" from {running.shown_release}"
     question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
     if request.removes:
         note(f"the rollback plan of change {retreat.change} is to uninstall {running.release}; its data stays")
@@ -184,9 +184,9 @@ def remove(app: App, *, application: str, environment: str, change: str | None, 
     options, target = _removal_options(given), get(app, Environment, environment)
     left_in = options.left_in if options else None
     row = copy_in(target, application, left_in) if left_in else runs_there(app, target, application)
-    request = _request(Action.REMOVE, get(app, Release, row.release), target, given)
+    request = _request(Action.REMOVE, get(app, Release, row.running_releases[0]), target, given)
     order = Order(action=Action.REMOVE, release=request.release, environment=environment, removal=options)
-    if agrees(app, order, f"{removal_verb(options).capitalize()} {row.release} in {environment}?", yes=yes):
+    if agrees(app, order, f"{removal_verb(options).capitalize()} {row.shown_release} in {environment}?", yes=yes):
         _create_promotion(app, replace(request, removal=options), change)
 
 

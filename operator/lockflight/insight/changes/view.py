@@ -271,13 +271,12 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
     if row.unknown is not None:
         return f"what runs there is {row.unknown}"
     if row.by_cluster:
-        versions = {cluster: target.version if target else "nothing" for cluster, target in row.by_cluster.items()}
+        versions = {cluster: each.shown_version if each else "nothing" for cluster, each in row.by_cluster.items()}
         return ", ".join(f"{version} runs in {cluster}" for cluster, version in versions.items())
-    if row.running and row.is_elsewhere:
-        return f"{row.running.version} runs in {row.running.namespace} ({row.running.release})"
-    if row.running is None and row.absence is not None:
-        return describe_absence(row.absence)
-    return f"{row.running.version} runs there ({row.running.release})" if row.running else "nothing runs there"
+    if (running := row.running) is None:
+        return "nothing runs there" if row.absence is None else describe_absence(row.absence)
+    place = f"in {running.namespace}" if row.is_elsewhere else "there"
+    return f"{running.shown_version} runs {place} ({'left by a failure' if running.components else running.release})"
 
 
 def immutable_notes(row: EnvironmentDiff) -> list[str]:

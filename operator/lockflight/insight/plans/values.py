@@ -178,8 +178,8 @@ def compare_environments(left: Side, right: Side) -> Iterator[Difference]:
 
 def _running(left: Side, right: Side) -> Iterator[Difference]:
     # The digest distinguishes two releases that have the same name and version but different content.
-    for what in ("version", "release", "digest"):
-        one, other = (getattr(side.target, what) if side.target else None for side in (left, right))
+    for what, field in (("version", "shown_version"), ("release", "shown_release"), ("digest", "digest")):
+        one, other = (getattr(side.target, field) if side.target else None for side in (left, right))
         if one != other:
             yield Difference(what, "", "", one, other)
     if left.plan is None or right.plan is None:

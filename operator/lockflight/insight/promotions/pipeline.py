@@ -80,11 +80,7 @@ class PipelineTarget:
     @property
     def versions(self) -> str:
         """The version that runs, or all of them if the clusters differ."""
-        versions = []
-        for target in self.targets:
-            mixed = [version for each in target.components or () for version in each.live_versions or (each.version,)]
-            versions += mixed or [target.version]
-        return " / ".join(dict.fromkeys(versions))
+        return " / ".join(dict.fromkeys(version for target in self.targets for version in target.running_versions))
 
     @property
     def is_unknown(self) -> bool:

@@ -110,7 +110,9 @@ def not_serving_alarms(environment: Environment) -> Iterator[Item]:
             kind="Release",
             name=target.release,
             at=health.outage.since if health.outage else health.since,
-            title=plain(f"{target.release} has stopped serving in {meta.name}{f' ({cluster})' if cluster else ''}"),
+            title=plain(
+                f"{target.shown_release} has stopped serving in {meta.name}{f' ({cluster})' if cluster else ''}"
+            ),
             details=(plain(f"Health: {describe_health(health)}"),),
             page=("pipelines", meta.namespace, target.application),
             command=f"lockflight -n {meta.namespace} why {target.release}",

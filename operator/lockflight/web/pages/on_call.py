@@ -289,13 +289,15 @@ def _of_application(app: PageSession, name: str, running: TargetStatus) -> Relea
 
 
 def _replaces(release: Release, running: TargetStatus, environment: str) -> Line:
-    return Line(f"{release.spec.version} replaces {running.version} in {environment} as soon as all gates are open.")
+    return Line(
+        f"{release.spec.version} replaces {running.shown_version} in {environment} as soon as all gates are open."
+    )
 
 
 def _goes_back(retreat: rollbacks.Retreat, running: TargetStatus, environment: str) -> Line:
     if retreat.action is PromotionAction.REMOVE:
         return Line(
-            f"{running.version} is uninstalled from {running.namespace} as soon as all gates are open.",
+            f"{running.shown_version} is uninstalled from {running.namespace} as soon as all gates are open.",
             detail="Its data stays.",
         )
     if retreat.restores_values:

@@ -317,8 +317,8 @@ async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStat
 
 
 def _describe_running(environment: Environment, target: TargetStatus) -> str:
-    health = environment.health_of(target)
-    return f"{target.release} ({health.state})" if health is not None and health.state in TROUBLE else target.release
+    health, release = environment.health_of(target), target.shown_release
+    return f"{release} ({health.state})" if health is not None and health.state in TROUBLE else release
 
 
 async def _publish_identities(deps: Deps, environment: Environment) -> Environment:
@@ -361,7 +361,7 @@ def _ready_condition(
     if root:
         return True, reasons.BASELINE, f"baseline of tier {environment.spec.tier}"
     if environment.spec.retired:
-        releases = ", ".join(row.release for row in rows)
+        releases = ", ".join(row.shown_release for row in rows)
         return (
             True,
             reasons.RETIRED,

@@ -71,7 +71,7 @@ async def check_health(
         place = target.namespace, target.application
         health_now, was = checked.get(place), stored[place].state if place in stored else None
         if health_now is not None and health_now.state in _WARNINGS and health_now.state is not was:
-            message = f"{written.describe_target(target)} {target.version}: {describe_health(health_now)}"
+            message = f"{written.describe_target(target)} {target.shown_version}: {describe_health(health_now)}"
             deps.events.emit(written, Severity.WARNING, _WARNINGS[health_now.state], message)
     return written
 

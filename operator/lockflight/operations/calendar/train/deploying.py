@@ -268,8 +268,8 @@ def _way_back(member: Member, environment: str) -> tuple[TargetStatus, rollbacks
             command = app.command(f"abort {member.promotions[-1].metadata.name}")
             return item(f"it is being deployed: to stop that and undo it, run {command}")
         running = rollbacks.runs_there(app, target, application)
-        if running.release != member.name:
-            return replace(item(f"{environment} runs {running.release}"), is_done=member.passenger.has_failed)
+        if member.name not in running.running_releases:
+            return replace(item(f"{environment} runs {running.shown_release}"), is_done=member.passenger.has_failed)
         return running, rollbacks.choose_retreat(app, target, running)
     except UnreachableError:
         raise
@@ -290,7 +290,8 @@ def _rollback(
     needs_change = change is None and requires_change(target)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
-        if rollbacks.runs_there(app, get(app, Environment, environment), application).release != member.name:
+        by_now = rollbacks.runs_there(app, get(app, Environment, environment), application)
+        if member.name not in by_now.running_releases:
             msg = f"{environment} runs another release by now: look again"
             raise CliError(msg)
         if needs_change and not answers.get("assessment"):
