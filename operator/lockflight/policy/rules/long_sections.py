@@ -1,5 +1,7 @@
 """Builds a section of an Environment whose lists, joined with those of its baseline, may exceed their limits."""
 
+from typing import cast
+
 from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 
@@ -20,4 +22,4 @@ def merged_section[Section: Schema](model: type[Section], path: str, refuse: Ref
                 raise
             size = f"{len(each['input'])} entries with those of the baseline"
             refuse(f"{path}.{to_camel(str(each['loc'][0]))}", size, f"at most {each['ctx']['max_length']}")
-        return model.model_construct().with_fields(**fields)
+        return cast("Section", model.model_construct()).with_fields(**fields)
