@@ -768,10 +768,33 @@ class TargetStatus(Schema):
         return tuple(dict.fromkeys(mixed)) or (self.version,)
 
     @property
+    def parts(self) -> tuple[TargetStatus, ...]:
+        """A row for each release that Helm has deployed. Ask this, not ``release``, to learn what runs.
+
+        It begins with this row itself, unless a failure has replaced all of its release.
+        """
+        others = {
+            each.release: self.with_fields(
+                release=each.release, version=each.version, digest=each.digest or "", verified_at=each.verified_at
+            )
+            for each in self.components or ()
+            if each.release
+        }
+        return (self, *others.values()) if others.pop(self.release, None) or not others else tuple(others.values())
+
+    @property
     def running_releases(self) -> tuple[str, ...]:
-        """The releases of which something runs, beginning with ``release`` unless a failure has replaced all of it."""
-        names = dict.fromkeys(each.release for each in self.components or () if each.release)
-        return tuple(sorted(names, key=lambda name: name != self.release)) or (self.release,)
+        """The names of the releases in ``parts``."""
+        return tuple(each.release for each in self.parts)
+
+    @property
+    def is_verified(self) -> bool:
+        """Whether one release runs, whole, and was verified."""
+        return self.verified_at is not None and self.components is None
+
+    def runs(self, application: str, version: str) -> bool:
+        """Whether anything of that version runs, even if Helm has failed after it applied only some objects."""
+        return application == self.application and version in self.running_versions
 
     @property
     def shown_version(self) -> str:
@@ -1112,6 +1135,10 @@ class Environment(Versioned):
     def targets_of(self: Self, application: str) -> tuple[TargetStatus, ...]:
         """What runs of ``application`` in all clusters, whichever is selected. They differ while it is rolled out."""
         return tuple(row for row in self.status.targets if row.application == application)
+
+    def parts_of(self: Self, application: str) -> tuple[TargetStatus, ...]:
+        """Like ``targets_of``, with a row for each release where a failure has left several, or another one."""
+        return tuple(part for row in self.targets_of(application) for part in row.parts)
 
     def failed_migration(self: Self, application: str) -> FailedMigration | None:
         """The irreversible release of ``application`` that did not get through, if the status has one."""

@@ -39,7 +39,7 @@ from lockflight.policy.promotions.canaries.progress import paused_canaries
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.routes.automatic import followed_destination
 from lockflight.policy.releases.routes.status import is_past_cut_off
-from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.versions import highest_running, version_order
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.ports.errors import RefusedError
 from lockflight.web.buttons import Offer, button_for
@@ -216,7 +216,7 @@ class StackOffers:
         if not running or not (environment in self._promotes_to or RESPOND in self._rights):
             return []
         place, about = (self._stack, environment, application), f"{application} in {environment}"
-        link, runs = self._visit.link, {version_order(t.version) for t in running}
+        link, runs = self._visit.link, set(map(highest_running, running))
         has_earlier = any(version_order(release.spec.version) < max(runs) for release in releases)
         # Under a change, a first deployment and new values have a way back, too.
         has_way_back = has_earlier or (_has_change_control(target) and any(map(self._was_deployed, running)))

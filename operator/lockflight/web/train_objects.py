@@ -243,7 +243,7 @@ def _without_ordinary(
 
 def _current(content: StackContent, changes: Iterable[ChangeRequest]) -> set[str]:
     """The releases that run, are being promoted, or are named by an open change."""
-    names = {row.release for each in content.environments for row in each.status.targets}
+    names = {name for each in content.environments for row in each.status.targets for name in row.running_releases}
     names.update(each.spec.release_ref.name for each in content.promotions if not each.status.has_ended)
     for spec in (each.spec for each in changes if not each.status.has_ended):
         names.update(

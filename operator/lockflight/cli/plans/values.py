@@ -72,7 +72,7 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
 def running_release(app: App, environment: Environment, application: str) -> Release | None:
     """The release that runs in the selected cluster; None if none is running, or if it was deleted."""
     row = environment.target_of(application)
-    return get_if_exists(app, Release, row.release) if row else None
+    return get_if_exists(app, Release, row.running_releases[0]) if row else None
 
 
 def displayable(value: Any, source: str, secrets: frozenset[str]) -> Any:

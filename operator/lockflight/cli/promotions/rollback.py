@@ -148,10 +148,10 @@ def rollback(
     retreat = choose_retreat(app, target, running, named)
     retreat = with_values(retreat, given)
     request = replace(_request(retreat.action, retreat.release, target, given), **values_asked_for(given))
-    origin = "" if running.release == retreat.release.metadata.name else f" from {running.shown_release}"
+    origin = "" if running.shown_release == retreat.release.metadata.name else f" from {running.shown_release}"
     question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
     if request.removes:
-        note(f"the rollback plan of change {retreat.change} is to uninstall {running.release}; its data stays")
+        note(f"the rollback plan of change {retreat.change} is to uninstall {running.shown_release}; its data stays")
     waiting = waiting_rollback(app, target, retreat.release, retreat.action)
     if waiting is not None:
         # It may still lack its change, which the rest of the command raises.

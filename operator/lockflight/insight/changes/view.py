@@ -208,7 +208,7 @@ def _evidence_gates(release: Release, promotions: Sequence[Promotion]) -> Mappin
 
 def _differing_clusters(environment: Environment, application: str) -> Mapping[str, TargetStatus | None]:
     targets = {each.cluster: each.target_of(application) for each in environment.by_cluster()}
-    return targets if len({target and target.digest for target in targets.values()}) > 1 else {}
+    return targets if len({each and (each.digest, each.shown_version) for each in targets.values()}) > 1 else {}
 
 
 def _plan_of(

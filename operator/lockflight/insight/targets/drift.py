@@ -77,6 +77,8 @@ def running_now(change: ChangeRequest, objects: Iterable[object]) -> str:
             and obj.metadata.namespace == stack
             and obj.metadata.name in change.spec.environments
         ):
-            releases = dict.fromkeys(each.release for each in (obj.targets_of(record.application) if record else ()))
+            releases = dict.fromkeys(
+                each.shown_release for each in (obj.targets_of(record.application) if record else ())
+            )
             return f"{', '.join(releases) or 'nothing'} runs there now"
     return ""

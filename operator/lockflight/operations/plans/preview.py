@@ -251,7 +251,7 @@ class StackPreview:
         running = {
             name: found
             for name, environment in self._environments.items()
-            for row in environment.targets_of(release.spec.application)
+            for row in environment.parts_of(release.spec.application)
             if (found := self._after.store.get(Release, self._after.stack, row.release))
         }
         for loss in describe_losses(release, running, self._places, is_urgent=release.spec.based_on is not None):

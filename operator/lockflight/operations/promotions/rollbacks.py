@@ -158,7 +158,7 @@ def _is_undone_by_uninstalling(
 ) -> bool:
     """Whether going back means uninstalling. ``change`` is None if it may not be read; the gate decides then."""
     if change is None:
-        deployment = history.promotions.by_uid.get(running.promotion_uid)
+        deployment = history.promotions.by_uid.get(_last_deployment_uid(history, running))
         is_deployment = deployment is not None and deployment.spec.action is Action.DEPLOY
         return is_deployment and release_before(history, deployment) is None and not running.adopted
     deployed = {use.promotion_uid for use in change.status.used_by if not use.rollback}
@@ -280,8 +280,7 @@ def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, 
     """Raise CliError if gate RollbackPlan would deny the rollback, so that nobody is asked to approve it."""
     history, name = _history(app, target, running), release.metadata.name
     # Only a deployment that has succeeded uninstalls the Helm releases that it no longer has.
-    is_settled = running.verified_at is not None and running.components is None
-    current = history.releases.get(running.release) if is_settled else None
+    current = history.releases.get(running.release) if running.is_verified else None
     way = way_back(history, release, installed=current.spec.helm_releases(history.environment) if current else None)
     problem = f"{target.metadata.name} cannot go back to {name}: {way.obstacle}"
     if way.irreversible is not None or way.lost:
@@ -334,12 +333,7 @@ def covering_change(app: Session, target: Environment, running: TargetStatus, re
 
 def _last_change(app: Session, history: HelmHistory, running: TargetStatus) -> tuple[str | None, ChangeRequest | None]:
     """The name of the change of the last deployment, and that change if it may be read."""
-    last = history.last_change()
-    # An uninstall or a rollback that has failed can be ordered again.
-    is_being_undone = (
-        last is not None and last.spec.action is not Action.DEPLOY and last.status.phase is not Phase.SUCCEEDED
-    )
-    uid = running.promotion_uid if last is None or is_being_undone else last.metadata.uid
+    last, uid = history.last_change(), _last_deployment_uid(history, running)
     named = last.status.change if last is not None else None
     bulk_namespace = (named or "").rpartition("/")[0]
     namespaces = app.namespace, bulk_namespace or app.root
@@ -351,6 +345,17 @@ def _last_change(app: Session, history: HelmHistory, running: TargetStatus) -> t
         # A team may not be allowed to read bulk changes. The gate knows whether this one still covers the rollback.
         return named if bulk_namespace else None, None
     return None, None
+
+
+def _last_deployment_uid(history: HelmHistory, running: TargetStatus) -> str:
+    """The UID of the promotion that a rollback would undo. That may be one that has failed, and was left in place."""
+    last = history.last_change()
+    if last is not None and (last.spec.action is Action.DEPLOY or last.status.phase is Phase.SUCCEEDED):
+        return last.metadata.uid
+    # An uninstall or a rollback that has failed can be ordered again, and still undoes the deployment before it.
+    since = (each for each in reversed(history.known) if running.components and each.started_at >= running.deployed_at)
+    left = (each.uid for each in since if each.action is Action.DEPLOY and each.has_left_changes)
+    return next(left, running.promotion_uid)
 
 
 def _still_covers(app: Session, change: ChangeRequest) -> bool:
@@ -444,7 +449,7 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
 def plan_to_undo(app: Session, request: RollbackRequest) -> dict[str, object]:
     """The rollback plan of a rollback or a removal. Only a deployment brings back what those take away."""
     # The version of an old copy may be lower than the one that runs.
-    rows = request.target.targets_of(request.release.spec.application)
+    rows = request.target.parts_of(request.release.spec.application)
     running = max(rows, key=lambda row: row.deployed_at).release if rows else request.release.metadata.name
     command = promote_command(app.namespace, running, request.target.metadata.name)
     return {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}

@@ -271,10 +271,11 @@ def _is_deploying(s: PartialInput, deployed: Collection[str]) -> bool:
 
 
 def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> PartialInput:
-    """Return the input without the Helm revisions of the change's failed rollbacks, which have undone nothing."""
+    """Return the input without the Helm revisions of failed rollbacks and back-outs, which have undone nothing."""
     uses = s.change.status.used_by if s.change else ()
-    if not (failed := {use.promotion_uid for use in uses if use.rollback and not use.finished}):
+    if all(each.status not in _UNFINISHED and each.earlier_status is None for each in s.observed.revisions):
         return s
+    failed = {use.promotion_uid for use in uses if use.rollback and not use.finished}
     # Helm gives the revision of a rollback the labels of the one that it returns to.
     earlier = {(each.helm_release, each.promotion_uid) for each in s.observed.revisions if is_complete(each)}
 

@@ -181,7 +181,7 @@ def finding_outcome(
             :512
         ]
     if row is not None and row.revert is not None and row.revert.last_at >= finding.first_seen:
-        return f"reverted to release {target.release}"[:512]
+        return f"reverted to release {target.shown_release}"[:512]
     return "reverted or changed again by somebody else, or permitted by a later rule"
 
 

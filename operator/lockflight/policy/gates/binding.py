@@ -253,8 +253,8 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
     if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
         return waiting(
             reasons.TARGET_MOVED,
-            f"{row.release} runs in {row.namespace}, but the target has moved to {target}, where a rollback would "
-            "leave it running",
+            f"{row.shown_release} runs in {row.namespace}, but the target has moved to {target}, where a rollback "
+            "would leave it running",
             platform_repairs(
                 inputs.request, f"restore spec.target of {name}", edit_environment_command(inputs.stack, name)
             ),

@@ -176,7 +176,7 @@ def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: S
 def _can_go_first(other: Release, inputs: GateInput) -> bool:
     """Whether a release of another application accepts the version of this one that runs now."""
     application = inputs.release.spec.application
-    allowed, running = required_version(other, application), inputs.environment.targets_of(application)
+    allowed, running = required_version(other, application), inputs.environment.parts_of(application)
     return allowed is None or any(in_version_range(each.version, allowed) for each in running)
 
 

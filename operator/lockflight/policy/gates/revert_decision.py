@@ -24,6 +24,7 @@ from lockflight.policy.gates import evaluate, gates_where
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects
+from lockflight.policy.releases.versions import highest_running, version_order
 from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 
@@ -89,16 +90,17 @@ def why_not_restorable(s: PartialInput, target: TargetStatus, drift: Drift) -> s
     for revision in (each for each in s.observed.revisions if (each.helm_release, each.revision) in drift.to_roll_back):
         own, digest = shown.get(revision.helm_release), revision.release_digest
         is_shown = own is not None and history.build_of(own) == history.build_of(revision)
-        is_replaced = target.verified_at is None and revision not in history.newest()
+        is_replaced = not target.is_verified and revision not in history.newest()
         if digest and (is_replaced or not is_shown) and not history.is_verified(revision):
             return f"that would bring back {revision.version} of {revision.helm_release}, which was not verified here"
     return None
 
 
 def redeploy_command(target: TargetStatus, environment: Environment) -> str:
-    """Return the command that deploys the release again."""
+    """Return the command that deploys the release of the last complete deployment again."""
     command = promote_command(environment.metadata.namespace, target.release, environment.metadata.name)
-    return f"{command} --rollback" if target.adopted else command
+    is_lower = version_order(target.version) < highest_running(target)
+    return f"{command} --rollback" if target.adopted or is_lower else command
 
 
 def gave_up_message(row: DriftStatus) -> str:

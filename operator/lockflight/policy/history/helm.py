@@ -32,7 +32,7 @@ from lockflight.policy.promotions.gate_input import (
     once_per_input,
 )
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.releases.versions import is_version, version_order
+from lockflight.policy.releases.versions import highest_running, is_version, version_order
 
 _RECENT_RELEASES = 3
 
@@ -140,7 +140,7 @@ class HelmHistory(History):
 
     def recent_releases(self, running: TargetStatus) -> list[Release]:
         """The last few verified releases below the one that runs: those that ``status.returningValues`` covers."""
-        highest = version_order(running.version)
+        highest = highest_running(running)
         lower = (each for each in self.verified_releases() if version_order(each.spec.version) < highest)
         return list(islice(lower, _RECENT_RELEASES))
 

@@ -25,7 +25,7 @@ from lockflight.policy.releases.versions import is_version, version_order, witho
 
 def fix_base(environment: Environment, application: str) -> TargetStatus | FailedMigration | None:
     """What a fix starts from: what was deployed last, or a later irreversible release that has failed there."""
-    running = max(reversed(environment.targets_of(application)), key=lambda each: each.deployed_at, default=None)
+    running = max(reversed(environment.parts_of(application)), key=lambda each: each.deployed_at, default=None)
     failed = environment.failed_migration(application)
     is_later = failed and (running is None or version_order(failed.version) > version_order(running.version))
     return failed if is_later else running

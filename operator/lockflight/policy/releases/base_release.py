@@ -112,12 +112,13 @@ def runs_in_any_cluster(s: PartialInput, releases: Iterable[Release]) -> bool:
     if s.environment is None or not s.environment.clusters:
         return False
     known = ApplicationReleases.of(s.objects.releases_by_name)
-    verified = [row for row in s.environment.status.targets if row.verified_at is not None]
+    verified = [part for row in s.environment.status.targets for part in row.parts if part.verified_at is not None]
     return any(known.is_build(each, row.digest, row.version) for each in releases for row in verified)
 
 
 def _runs_in_production(s: PartialInput, release: Release) -> bool:
-    in_clusters = (row for each in s.objects.productions if each.clusters for row in each.status.targets)
+    productions = (each for each in s.objects.productions if each.clusters)
+    in_clusters = (row for each in productions for row in each.parts_of(release.spec.application))
     return any(row.verified_at is not None and row.digest == release.status.digest for row in in_clusters) or any(
         row.name in s.objects.production_environments
         and row.environment_uid == s.objects.environment_uids.get(row.name)
@@ -168,7 +169,7 @@ def was_taken_back(s: PartialInput, release: Release, since: datetime | None) ->
         return False
     # A digest does not cover the name of the application, so another one may have the same.
     productions = filter(None, (each.effective.environment for each in s.objects.destinations))
-    deployed = {target.digest for each in productions for target in each.targets_of(release.spec.application)}
+    deployed = {target.digest for each in productions for target in each.parts_of(release.spec.application)}
     own = version_order(release.spec.version)
     releases = (release, *s.objects.releases_by_name.values())
     in_place = (each for each in releases if each.status.digest in deployed or _runs_in_production(s, each))

@@ -124,7 +124,7 @@ def find_companion(
         return Companion(release=deployed, promotion=last, progress=ProgressInGroup.UNDER_WAY)
     # What runs decides, because the promotion may have been deleted, or a later attempt may have backed out to a
     # release that counts as well.
-    is_in_place = bool(targets) and all(each.verified_at and counts(each.release) for each in targets)
+    is_in_place = bool(targets) and all(each.is_verified and counts(each.release) for each in targets)
     if is_in_place and (last is None or last.status.phase is Phase.ROLLED_BACK or _has_passed(last)):
         return Companion(release=deployed, promotion=last, progress=ProgressInGroup.DONE)
     # A new attempt takes the place of a failed one. Of several, the one that is closest to its start counts.

@@ -48,8 +48,7 @@ def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
             case Promotion():
                 names.add((obj.metadata.namespace, obj.spec.release_ref.name))
             case Environment():
-                running = [row.release for row in obj.installed]
-                running += (each.release for row in obj.installed for each in row.components or () if each.release)
+                running = [name for row in obj.installed for name in (row.release, *row.running_releases)]
                 running += (each.release for each in obj.status.failed_migrations or ())
                 names.update((obj.metadata.namespace, name) for name in running)
             case ChangeRequest() if is_open_or_owes(obj):

@@ -108,7 +108,7 @@ def verified_neighbors(
     neighbors = [
         Beside(application=row.application, release=row.release, version=row.version, digest=row.digest)
         for row in rows
-        if row.verified_at is not None and row.verified_at <= deployed_at
+        if row.is_verified and row.verified_at and row.verified_at <= deployed_at
     ]
     return tuple(sorted(neighbors, key=lambda row: (row.application not in related, row.application)))
 

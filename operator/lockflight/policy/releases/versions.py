@@ -9,7 +9,7 @@ lazy import semver
 from lockflight.api.common import CHART_VERSION, RELEASE_VERSION
 
 if TYPE_CHECKING:
-    from lockflight.api.environment import Environment
+    from lockflight.api.environment import Environment, TargetStatus
     from lockflight.api.release import Release
 
 _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
@@ -76,10 +76,15 @@ def build_order(release: Release) -> tuple[str, VersionOrder]:
     return str(release.metadata.creation_timestamp or ""), version_order(release.spec.version)
 
 
+def highest_running(target: TargetStatus) -> VersionOrder:
+    """The order of the highest version of which anything runs there. A label that is no version is left out."""
+    return max(map(version_order, filter(is_version, target.running_versions)), default=version_order(target.version))
+
+
 def runs_higher_version(environment: Environment, release: Release) -> bool:
     """Whether the environment shows a higher version of the release's application, in any of its clusters."""
     own = version_order(release.spec.version)
-    return any(version_order(each.version) > own for each in environment.targets_of(release.spec.application))
+    return any(highest_running(each) > own for each in environment.targets_of(release.spec.application))
 
 
 def without_config(version: str) -> str:

@@ -62,15 +62,15 @@ def describe_left_behind(environment: Environment, application: str | None = Non
             # The chart of an adopted release is never applied.
             release = "RELEASE" if row.adopted else row.release
             yield (
-                f"{row.release} still runs in {row.namespace}, from which the target of {name} has moved: the next "
-                f"deployment goes to the new one, such as {promote_command(stack, release, name)}"
+                f"{row.shown_release} still runs in {row.namespace}, from which the target of {name} has moved: the "
+                f"next deployment goes to the new one, such as {promote_command(stack, release, name)}"
             )
     needs_change = environment.spec.tier is Tier.PRODUCTION or any(
         each.gate == reasons.CHANGE_CONTROL for each in environment.status.inputs
     )
     for row in copies_of(environment, application):
         yield (
-            f"a copy of {row.release} was left behind in {row.namespace}: to remove it, have the platform team "
+            f"a copy of {row.shown_release} was left behind in {row.namespace}: to remove it, have the platform team "
             f"keep that in formerNamespaces of the stack's chart, and run lockflight -n {stack} "
             f"remove {row.application} --env {name} --left-in {row.namespace}"
             + " --reason WHY --assessment RISK"

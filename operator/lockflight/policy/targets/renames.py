@@ -147,6 +147,6 @@ def _last_version(environment: Environment, removal: Promotion, releases: Mappin
     """Return the highest version that ran before the removal, or else that of the release that the removal names."""
     rows = environment.targets_of(removal.application)
     before = [row for row in rows if row.deployed_at <= execution_start(removal)]
-    shown = [*(row.version for row in before), *(each.version for row in before for each in row.components or ())]
+    shown = (version for row in before for version in (row.version, *row.running_versions))
     release = releases.get(removal.spec.release_ref.name)
     return max(filter(is_version, shown), key=version_order, default=release.spec.version if release else None)

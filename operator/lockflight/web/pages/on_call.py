@@ -26,7 +26,7 @@ from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.history.migrations import may_follow
-from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.versions import highest_running, version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.change_fields import rollback_plan
@@ -274,7 +274,7 @@ def _fix(
         for release in releases.values()
         if release.metadata.name != name
         and may_follow(target, release, releases)
-        and version_order(release.spec.version) > version_order(running.version)
+        and version_order(release.spec.version) > highest_running(running)
     ]
     newer.sort(key=lambda release: version_order(release.spec.version))
     # A fix is usually the next version, not the one that is being developed.

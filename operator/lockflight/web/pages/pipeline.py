@@ -93,7 +93,7 @@ async def application(visit: Visit) -> web.Response:
         raise await not_in_cluster(visit, "release", namespace, selected)
     if selected is not None and selected not in own:
         raise web.HTTPNotFound(text=f"There is no release {selected} of {name} in {namespace}.")
-    running = {target.release for place in places.values() for target in place.targets}
+    running = {name for place in places.values() for target in place.targets for name in target.running_releases}
     listed = {selected, *moving, *running, *highest[:_MAX_RELEASES]}
     releases = await visit.person.in_full(own[each] for each in highest if each in listed)
     release = next((each for each in releases if each.metadata.name == selected), None)
@@ -170,7 +170,7 @@ def _for_forecast(
     """What the gates need for one application: its ``own`` objects, the rules, and what else runs or is on its way."""
     stack_name, moving = pipeline.stack.name, [each.promotion for each in pipeline.stack.moving]
     namespaces = (stack_name, root)
-    names = {target.release for e in pipeline.stack.environments for target in e.status.targets}
+    names = {name for e in pipeline.stack.environments for row in e.status.targets for name in row.running_releases}
     names |= {each.spec.release_ref.name for each in moving}
     known: list[AnyObject] = [
         *(each for model in _RULES for each in objects.all(model, namespaces)),

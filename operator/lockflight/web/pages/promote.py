@@ -205,7 +205,7 @@ class _Promoting:
                 f"Once that is approved, {self._replaces.release} loses its place on train {self._replaces.train}.",
                 detail=f"{release.spec.version} has to pass every environment and sign-off itself.",
             )
-        running = sorted({t.version for t in self._target.targets_of(release.spec.application)})
+        running = sorted({t.shown_version for t in self._target.targets_of(release.spec.application)})
         effect = f"replaces {', '.join(running)}" if running else "is installed"
         yield Line(
             f"{release.spec.version} {effect} in {self._environment} as soon as all gates are open.",

@@ -111,7 +111,8 @@ def _already_live(objects: ReadableObjects, promotion: Promotion, release: Relea
     """Return a sentence if the version already runs in production, although it is still being tried here."""
     stack, name = (release.metadata.namespace,), release.metadata.name
     production = [each for each in objects.all(Environment, stack) if each.spec.tier is Tier.PRODUCTION]
-    running = [each.metadata.name for each in production if any(row.release == name for row in each.status.targets)]
+    own = release.spec.application, release.spec.version
+    running = [each.metadata.name for each in production if any(row.runs(*own) for row in each.status.targets)]
     if not running or any(each.metadata.name == promotion.spec.environment_ref.name for each in production):
         return ""
     used = (each for each in objects.all(ChangeRequest, stack) if each.spec.release == name and each.status.used_by)

@@ -45,7 +45,7 @@ def covered_by_sign_offs(deps: Deps, s: PartialInput) -> Coverage | None:
             e for name in s.objects.production_environments if (e := deps.store.get(Environment, s.stack, name))
         ]
         targets = [target for each in production for target in current_targets(deps, each)]
-    there = {target.version for target in targets if target.application == release.spec.application}
+    there = {each.version for row in targets if row.application == release.spec.application for each in row.parts}
     running = sorted({*here, *there}, key=version_order) if there or not production else []
     lacked = later_fixes(
         release, s.objects.releases_by_name, next(iter(s.objects.production_environments), s.effective.name)

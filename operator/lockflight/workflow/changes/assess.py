@@ -615,7 +615,7 @@ def _summary(
 ) -> Iterator[str]:
     """A summary for people: what changes, then each component. It is not part of the plan digest."""
     if (row := environment.moving_from(release.spec.application)) is not None:
-        yield f"moves to {plan.namespace}, and leaves {row.version} running in {row.namespace}, with its data"
+        yield f"moves to {plan.namespace}, and leaves {row.shown_version} running in {row.namespace}, with its data"
     yield from [difference] if isinstance(difference, str) else difference.summary_parts
     for each in plan.components:
         yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"

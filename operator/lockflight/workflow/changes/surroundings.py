@@ -41,7 +41,7 @@ class StoredSurroundings:
         # Only the promotions that were read above change these rows.
         with store.without_tracking():
             rows = running_targets(self.context, found) if found else ()
-        own = (each for each in rows if each.application == application)
+        own = (part for each in rows if each.application == application for part in each.parts)
         return sorted(own, key=lambda each: each.deployed_at, reverse=True)
 
     def release(self, name: str) -> Release | None:

@@ -82,7 +82,7 @@ async def _undone_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> S
     s = await _gate_input(deps, change, target)
     if s.release is None or s.change is None:
         return ()
-    runs = [version_order(each.version) for each in environment.targets_of(s.release.spec.application)]
+    runs = [version_order(each.version) for each in environment.parts_of(s.release.spec.application)]
     own = version_order(s.release.spec.version)
     was_there = s.release.status.earlier_passages or any(
         each.name == target.environment for each in s.release.status.environments

@@ -27,7 +27,7 @@ from lockflight.workflow.runtime.store import Store
 def with_precedence(store: Store, s: PartialInput, bulk_parts: Iterable[ChangeRequest], now: datetime) -> PartialInput:
     """Add the incidents to the input, and the state of each release that runs in the target or waits for it."""
     promotions = TargetPromotions.of(s.objects.other_promotions).open
-    running = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
+    running = s.environment.parts_of(s.release.spec.application) if s.environment and s.release else ()
     promoted = (each.spec.release_ref.name for each in promotions)
     names = sorted({s.request.release, *promoted, *(each.release for each in running)})
     changes = [
@@ -130,8 +130,9 @@ def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, 
             group = tuple(filter(None, (store.get(Release, stack, each) for each in names)))
             removes = promotion.spec.action is Action.REMOVE
             waiting.append(Planned(release, removes, group, service_of(environment, release).takes_over))
-    running = {row.application: found for row in rows if (found := store.get(Release, stack, row.release))}
-    return needed_work(urgent, waiting, running, {row.application for row in rows if row.verified_at is None})
+    parts = (part for row in rows for part in row.parts)
+    running = {each.application: found for each in parts if (found := store.get(Release, stack, each.release))}
+    return needed_work(urgent, waiting, running, {row.application for row in rows if not row.is_verified})
 
 
 def _rollbacks(store: Store, environment: Environment) -> Iterator[OpenIncident]:

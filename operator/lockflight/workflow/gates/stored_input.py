@@ -461,7 +461,8 @@ def _destinations(
     for environment, effective in _productions(context, objects, start, needs_routes=True):
         if effective.spec.routes is not None:
             calendar = calendar_of(context, environment.metadata.namespace, effective)
-            deployed = frozenset((each.application, each.digest) for each in environment.status.targets)
+            parts = (part for row in environment.status.targets for part in row.parts)
+            deployed = frozenset((each.application, each.digest) for each in parts)
             yield Destination(
                 effective=effective,
                 routes=effective.spec.routes,

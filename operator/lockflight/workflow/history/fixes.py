@@ -36,7 +36,8 @@ async def current_fixes(
     if effective.spec.tier is not Tier.PRODUCTION:
         return None
     records = {each.application: each for each in environment.status.fixes or ()}
-    running = {each.application: each for each in sorted(targets, key=lambda each: version_order(each.version))}
+    parts = (part for row in targets for part in row.parts)
+    running = {each.application: each for each in sorted(parts, key=lambda each: version_order(each.version))}
     with deps.store.without_tracking():
         meta = environment.metadata
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, meta.namespace, meta.name)

@@ -39,7 +39,7 @@ def layers_of(
     # Specs and the plans of past deployments never change, and the environment tells when something else runs.
     with store.without_tracking():
         releases = store.siblings(stack, release.spec.application)
-        recorded = (store.get(Release, stack, row.release) for row in rows)
+        recorded = (store.get(Release, stack, name) for row in rows for name in row.running_releases)
         found = {each.metadata.name: each for each in tuple(running) or recorded if each is not None}
         promotions = [(store.promotion(row.promotion_uid), row.namespace) for row in rows]
         productions = (each for each in store.list(Environment, stack) if each.spec.tier is Tier.PRODUCTION)

@@ -80,8 +80,10 @@ def _with_progress(
         others=tuple(_with_current_release(store, each) for each in found.values()),
         unknown=unknown,
         is_retry=own is not None and own.is_retry,
-        running={row.application: releases[row.release] for row in targets if row.release in releases},
-        unverified=frozenset(row.application for row in targets if row.verified_at is None),
+        running={
+            row.application: releases[row.release] for each in targets for row in each.parts if row.release in releases
+        },
+        unverified=frozenset(row.application for row in targets if not row.is_verified),
     )
 
 

@@ -98,7 +98,7 @@ def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:
             continue
         may_displace = release.status.route is not None and name not in has_been_in
         base = fix_base(environment, release.spec.application)
-        for row in [base] if isinstance(base, FailedMigration) else environment.targets_of(release.spec.application):
+        for row in [base] if isinstance(base, FailedMigration) else environment.parts_of(release.spec.application):
             other = deps.store.get(Release, stack, row.release) if row.release != release.metadata.name else None
             if other is not None and (may_displace or version_order(other.spec.version) <= own):
                 yield name, other

@@ -261,11 +261,13 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
     rows = current_deployment_records(deps, release.with_fields(status=status), environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
-    # A release that reached only some clusters of an environment has no deployment record there, but runs.
-    several = (e for e in environments.values() if e.clusters)
-    running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
+    # A release that reached only some clusters, or was left by a failure, has no deployment record there, but runs.
+    unrecorded = (row for e in environments.values() for row in e.status.targets if e.clusters or row.components)
+    running = running or any(release.metadata.name in row.running_releases for row in unrecorded)
     # A Release is also needed to remove an installation that a move has left in an old namespace.
-    copies = (row.release for e in environments.values() for row in e.status.left_behind or ())
+    copies = (
+        name for e in environments.values() for row in e.status.left_behind or () for name in row.running_releases
+    )
     in_use = running or any(not p.status.has_ended for p in promotions) or release.metadata.name in copies
     if _is_only_for_rollbacks(status, promotions):
         route, trains, route_ends_at, leaves_at = status.route, status.trains, None, None

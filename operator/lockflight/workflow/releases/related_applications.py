@@ -77,7 +77,8 @@ def _going_back(context: ReadContext, request: Request, environment: Environment
     if request.action is Action.REMOVE:
         return GoingBack(release, None)
     rows = (row for row in running_targets(context, environment) if row.application == release.spec.application)
-    running = next((context.store.get(Release, stack, row.release) for row in rows if row.release != name), None)
+    others = (each for row in rows for each in row.running_releases if each != name)
+    running = next((context.store.get(Release, stack, each) for each in others), None)
     return GoingBack(running, release) if running is not None else None
 
 
@@ -166,9 +167,12 @@ def _releases_in_environment(
         at_work = [
             p for p in deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, name) if not p.status.has_ended
         ]
-    for release_name in dict.fromkeys(
-        (*(row.release for row in running_targets(deps, environment)), *(p.spec.release_ref.name for p in at_work))
-    ):
+    names: list[str] = []
+    for row in running_targets(deps, environment):
+        siblings = deps.store.siblings(stack, row.application) if row.components else {}
+        names += row.running_releases
+        names += (other for other, each in siblings.items() if row.runs(row.application, each.spec.version))
+    for release_name in dict.fromkeys((*names, *(p.spec.release_ref.name for p in at_work))):
         release = deps.store.get(Release, stack, release_name)
         if release is not None and release.spec.application != application:
             yield release

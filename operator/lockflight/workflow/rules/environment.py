@@ -109,7 +109,7 @@ def upstream_withdrawn_condition(
 ) -> Condition | None:
     """Return the condition that an upstream result of a running release was withdrawn; None if none ever was."""
     messages = []
-    for row in rows:
+    for row in (part for each in rows for part in each.parts):
         release = deps.store.get(Release, environment.metadata.namespace, row.release)
         if release is None or release.status.digest != row.digest or not may_have_withdrawn_results(release):
             continue

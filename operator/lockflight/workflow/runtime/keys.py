@@ -376,7 +376,8 @@ def _of_status(obj: AnyObject) -> object:
             soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
             places = obj.status.removed_targets, tuple((e.release, e.namespace) for e in obj.status.left_behind or ())
             fixes = tuple((each.fixes, each.taken_back) for each in obj.status.fixes or () if each.can_be_undone)
-            pasts = places, obj.status.renames, obj.status.departures, fixes, obj.status.failed_migrations
+            mixed = tuple(each.running_releases for each in obj.status.targets if each.components)
+            pasts = places, mixed, obj.status.renames, obj.status.departures, fixes, obj.status.failed_migrations
             return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, pasts
         case ReleaseCalendar():
             # Gate Cadence names who has to approve an edit that would delay a train.

@@ -268,7 +268,7 @@ def _way_back(member: Member, environment: str) -> tuple[TargetStatus, rollbacks
             command = app.command(f"abort {member.promotions[-1].metadata.name}")
             return item(f"it is being deployed: to stop that and undo it, run {command}")
         running = rollbacks.runs_there(app, target, application)
-        if member.name not in running.running_releases:
+        if not running.runs(application, member.release.spec.version):
             return replace(item(f"{environment} runs {running.shown_release}"), is_done=member.passenger.has_failed)
         return running, rollbacks.choose_retreat(app, target, running)
     except UnreachableError:
@@ -291,7 +291,7 @@ def _rollback(
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
         by_now = rollbacks.runs_there(app, get(app, Environment, environment), application)
-        if member.name not in by_now.running_releases:
+        if not by_now.runs(application, member.release.spec.version):
             msg = f"{environment} runs another release by now: look again"
             raise CliError(msg)
         if needs_change and not answers.get("assessment"):

@@ -57,7 +57,7 @@ def _dependents(member: Member, waiting: Sequence[Member]) -> list[str]:
         if each.app.namespace == stack and required_version(each.release, application) is not None
     ]
     environments = (store.get(Environment, stack, name) for name in member.production if others)
-    rows = (row for each in environments if each is not None for row in each.targets_of(application))
+    rows = (row for each in environments if each is not None for row in each.parts_of(application))
     running = [store.get(Release, stack, row.release) for row in rows] or [None]
     return [each.name for each in others if not all(accepts(each.release, application, one) for one in running)]
 

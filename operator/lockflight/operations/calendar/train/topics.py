@@ -44,7 +44,7 @@ def health_topics(member: Member, names: Iterable[str]) -> Iterator[str]:
     """Yield a line for each of these environments in which the release runs, and is not healthy right now."""
     environments = (member.objects.store.get(Environment, member.app.namespace, name) for name in names)
     for environment in filter(None, environments):
-        targets = (each for each in environment.status.targets if each.release == member.name)
+        targets = (each for each in environment.status.targets if member.name in each.running_releases)
         for health in filter(None, map(environment.health_of, targets)):
             if health.state in TROUBLE:
                 # Without restarts and replicas, which would change the list while it is read.

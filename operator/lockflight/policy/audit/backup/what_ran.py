@@ -93,7 +93,7 @@ class WhatRan:
                 drift = f"lockflight -n {self._stack} drift show {application} --env {self.environment.metadata.name}"
                 yield f"ran {row.release}, which may no longer run in {row.namespace}: see {drift}"
             else:
-                survivors.append(row.release)
+                survivors.append(row.shown_release)
         if survivors:
             yield f"still runs {', '.join(survivors)}: nothing is deployed"
         if commands > 1 and self.takes_emergencies:

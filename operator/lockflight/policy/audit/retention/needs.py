@@ -183,8 +183,7 @@ def _in_use(objects: StackObjects) -> Iterator[str]:
     yield from (name for name, each in objects.releases.items() if each.status.in_use)
     for environment in objects.environments:
         for target in environment.installed:
-            yield target.release
-            yield from filter(None, (each.release for each in target.components or ()))
+            yield from (target.release, *target.running_releases)
     for promotion in objects.promotions:
         if promotion.status.in_use or not promotion.status.has_ended:
             yield promotion.spec.release_ref.name

@@ -310,8 +310,8 @@ class _Target:
     @property
     def _only_values(self) -> bool:
         """Whether the order keeps the running release, so that only its values can change."""
-        release = self.order.result
-        return release is not None and self.running is not None and release.metadata.name == self.running.release
+        release, running = self.order.result, self.running
+        return release is not None and running is not None and running.shown_release == release.metadata.name
 
     def values(self) -> Iterator[Consequence]:
         order = self.order

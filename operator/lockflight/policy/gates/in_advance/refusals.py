@@ -86,7 +86,7 @@ def stop_ahead(s: GateInput, now: datetime) -> str | None:
     stops = [f"a hold: {hold.with_command}"] if hold.reason in holds else []
     stops += [freeze.with_command] if freeze.reason == reasons.FREEZE_ACTIVE else []
     for each in s.release.spec.requires if s.request.action is Action.DEPLOY else ():
-        if not any(in_version_range(row.version, each.version) for row in s.environment.targets_of(each.application)):
+        if not any(in_version_range(row.version, each.version) for row in s.environment.parts_of(each.application)):
             stops.append(f"{each.application} {each.version}, which it requires, and which does not run there")
     return "; and for ".join(stops) or None
 

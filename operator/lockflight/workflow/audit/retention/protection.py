@@ -85,9 +85,7 @@ def _listing(obj: AnyObject | None) -> object:
 
 def _running(environment: Environment) -> set[tuple[str, str]]:
     """Return the pairs of application and release that run in the environment, or that it has left behind."""
-    targets = (*environment.status.targets, *(environment.status.left_behind or ()))
-    parts = {(each.application, part.release or "") for each in targets for part in each.components or ()}
-    return {(each.application, each.release) for each in targets} | parts
+    return {(row.application, name) for row in environment.installed for name in (row.release, *row.running_releases)}
 
 
 async def _protect_releases(deps: Deps, stack: str, application: str) -> None:

@@ -186,10 +186,10 @@ async def _revert_if_allowed(  # noqa: PLR0913
         message = f"could not be reverted: {'; '.join(problems)}"
     else:
         remaining = await _remaining_drift(deps, environment, effective, target)
-        message = f"restored to {target.release}"
+        message = f"restored to {target.shown_release}"
         if remaining:
             problems = [remaining]
-            message = f"{target.release} was applied again, but these fields still differ: {remaining}"
+            message = f"{target.shown_release} was applied again, but these fields still differ: {remaining}"
     severity = Severity.WARNING if problems else Severity.NORMAL
     deps.events.emit(environment, severity, reasons.DRIFT_CORRECTION, f"{target.application}: {message}")
     return await _save(deps, environment, row.with_fields(revert=intent.with_fields(message=message[:1024])))
@@ -253,6 +253,8 @@ def _reinstall_jobs(
     if not helm_releases:
         return ()
     names, planned, release = ", ".join(helm_releases), read.planned, read.gate_input.release
+    if target.components:
+        return f"{names} was uninstalled, and a failure had left {target.shown_version} there"
     if release is not None and release.spec.adopts is not None:
         return f"{names} was uninstalled, and the chart of an adopted release is never applied"
     if planned is None or release is None or planned.plan.digest != target.plan_digest or not planned.charts:
