@@ -36,7 +36,7 @@ class NeighborQuery:
 
 
 def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> RelatedApplication:
-    """The release that runs according to Helm's storage, and whether all of its components were verified."""
+    """The release that runs according to Helm's storage, and whether all of its components run, verified."""
     releases, visits = ApplicationReleases.of(query.releases), TargetPromotions.of(query.promotions)
     at_work = next((p for p in visits.open if p.status.is_executing), None)
     coming = tuple(
@@ -61,8 +61,10 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     if len(found) > 1:
         return replace(result, problem=f"{len(found)} of its releases are partly deployed: promote one of them again")
     running, history = running_revisions(revisions), HelmHistory(query.environment, visits, releases)
-    verified = all(each in running and history.is_verified(each) for each in installed)
-    return replace(result, release=found.popitem()[1], verified=verified)
+    _, release = found.popitem()
+    is_whole = release.spec.helm_releases(query.environment) <= {each.helm_release for each in installed}
+    verified = is_whole and all(each in running and history.is_verified(each) for each in installed)
+    return replace(result, release=release, verified=verified)
 
 
 def _installed_revisions(

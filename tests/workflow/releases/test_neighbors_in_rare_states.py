@@ -1,0 +1,65 @@
+"""An application was partly removed, changed by hand, or is unknown after a restore. Nobody takes it for whole."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_removing import TWO, removal
+from tests.workflow.releases.test_requires import NEEDS, brought, ledger, stack
+from tests.workflow.targets.test_drift import DETECT, look
+from tests.workflow.terminal import run_as
+from tests.workflow.world import FakeWorld
+
+LEDGER, MINUTE = "ledger-integration", timedelta(minutes=1)
+
+
+@played_once
+async def two_components(world: FakeWorld) -> None:
+    await stack(world, autoPromote=False, **DETECT)
+    for version in ("1.1.0", "1.2.0"):
+        await brought(world, await ledger(world, version, values=TWO))
+        await world.advance(minutes=1)
+
+
+async def abort_removal(world: FakeWorld) -> None:
+    uninstall = world.helm.uninstall
+
+    async def and_then(namespace: str, name: str, timeout: Any, **options: Any) -> Any:
+        world.edit_before_watch("Promotion", "remove", abort=True)
+        await world.watch()
+        return await uninstall(namespace, name, timeout, **options)
+
+    world.helm.uninstall = and_then  # type: ignore[method-assign]
+    assert await world.phase(await removal(world, "ledger-1.2.0")) == "Aborted"
+    del world.helm.uninstall
+    await look(world)
+
+
+async def fail_removal(world: FakeWorld) -> None:
+    world.helm.fail("ledger-api", "a finalizer holds it")
+    assert await world.phase(await removal(world, "ledger-1.2.0")) == "Failed"
+    await look(world)
+
+
+async def uninstall_a_component(world: FakeWorld) -> None:
+    await world.helm.uninstall(LEDGER, "ledger-web", MINUTE)
+    await look(world)
+
+
+async def say(world: FakeWorld, line: str) -> str:
+    result = await run_as(world, "jo", line.split(), world.stack)
+    assert result.exit_code == 0, result.output
+    await world.settle()
+    return " ".join(result.output.split())
+
+
+@pytest.mark.parametrize("damage", [abort_removal, uninstall_a_component])
+async def test_half_an_application_meets_no_requirement(fake: FakeWorld, damage) -> None:
+    await two_components(fake)
+    await damage(fake)
+    waits = await brought(fake, await fake.release("1.0.0", requires=NEEDS))
+    assert await fake.gate(waits, "Requires") == "RequirementNotVerified"
+    await say(fake, "promote ledger-1.2.0 --env integration")
+    assert await fake.phase(waits) == "Succeeded"
