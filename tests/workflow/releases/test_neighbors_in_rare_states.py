@@ -63,3 +63,14 @@ async def test_half_an_application_meets_no_requirement(fake: FakeWorld, damage)
     assert await fake.gate(waits, "Requires") == "RequirementNotVerified"
     await say(fake, "promote ledger-1.2.0 --env integration")
     assert await fake.phase(waits) == "Succeeded"
+
+
+@pytest.mark.parametrize("stop", [abort_removal, fail_removal])
+@pytest.mark.parametrize(("command", "runs"), [("rollback ledger --yes", "1.1.0"), ("promote ledger-1.2.1", "1.2.1")])
+async def test_what_a_removal_has_uninstalled_is_no_drift(fake: FakeWorld, stop, command: str, runs: str) -> None:
+    await two_components(fake)
+    await stop(fake)
+    await ledger(fake, "1.2.1", values=TWO)
+    await say(fake, f"{command} --env integration")
+    assert (await fake.status("Environment", "integration"))["running"] == f"ledger-{runs}"
+    assert fake.helm.deployed(LEDGER, "ledger-web").revision.version == runs

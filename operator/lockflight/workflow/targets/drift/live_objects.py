@@ -34,6 +34,7 @@ from lockflight.policy.plans.building import without_secret_data
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.model import PlanProblem, Ref, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.progress import PARTLY_REMOVED
 from lockflight.policy.promotions.pruning import by_identity, identity
 from lockflight.policy.promotions.waves import promotion_in, promotions_at, promotions_in
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, image_registries
@@ -177,9 +178,12 @@ async def compare_target(  # noqa: PLR0913
     """
     namespace = environment.target_namespace(application)
     promotions = _promotions_of(deps, environment, namespace, revisions)
-    expected = _expected_helm_releases(deps, environment, application)
+    expected, shown = _expected_helm_releases(deps, environment, application), _shown(environment, application)
+    if shown is not None and shown.state == PARTLY_REMOVED:
+        # What a removal has uninstalled is not missing.
+        expected &= {each.helm_release for each in revisions}
     # ``base`` pairs each Helm release's newest revision with the promoted one, and lists those without such a pair.
-    base = baselines(revisions, promotions, expected, _shown(environment, application))
+    base = baselines(revisions, promotions, expected, shown)
     missing = [Difference(helm_release_ref(name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
