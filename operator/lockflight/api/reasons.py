@@ -237,6 +237,7 @@ ROLLBACK_UNSEEN = Reason("RollbackUnseen", "Approve anew after rollback", Awaits
 
 REQUIREMENT_CHANGING = Reason("RequirementChanging", "Dependency is deploying", Awaits.TIME)
 REQUIREMENT_IGNORED = "RequirementIgnored"
+REQUIREMENT_NOT_VERIFIED = Reason("RequirementNotVerified", "Dependency not verified", Awaits.PEOPLE)
 BREAKS_DEPENDENT = Reason("BreaksDependent", "Would break a dependent", Awaits.PEOPLE)
 REQUIRED_BY_DEPENDENT = Reason("RequiredByDependent", "Others still need it", Awaits.PEOPLE)
 DEPENDENT_GOES_FIRST = Reason("DependentGoesFirst", "Waits for another rollback", Awaits.TIME)

@@ -8,7 +8,7 @@ import pytest
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_removing import TWO, removal
 from tests.workflow.releases.test_requires import NEEDS, brought, ledger, stack
-from tests.workflow.targets.test_drift import DETECT, look
+from tests.workflow.targets.test_drift import DETECT, drift, look
 from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
 
@@ -74,3 +74,17 @@ async def test_what_a_removal_has_uninstalled_is_no_drift(fake: FakeWorld, stop,
     await say(fake, f"{command} --env integration")
     assert (await fake.status("Environment", "integration"))["running"] == f"ledger-{runs}"
     assert fake.helm.deployed(LEDGER, "ledger-web").revision.version == runs
+
+
+async def test_a_required_release_that_was_put_back_by_hand_can_be_verified_again(fake: FakeWorld) -> None:
+    await two_components(fake)
+    assert "nothing to deploy" in await say(fake, "promote ledger-1.2.0 --env integration")
+    for revision in (1, 2):
+        await fake.helm.rollback(LEDGER, "ledger-web", revision, MINUTE)
+    await look(fake)
+    assert await drift(fake) == []
+    waits = await brought(fake, await fake.release("1.0.0", requires=NEEDS))
+    assert await fake.gate(waits, "Requires") == "RequirementNotVerified"
+    await say(fake, "promote ledger-1.2.0 --env integration")
+    assert await fake.phase(waits) == "Succeeded"
+    assert "nothing to deploy" in await say(fake, "promote ledger-1.2.0 --env integration")

@@ -119,6 +119,20 @@ def why_test_again(promotion: Promotion, peers: Sequence[Promotion]) -> str | No
     return "an image ran there by its tag, and a later environment needs its digest" if is_asked and has_tags else None
 
 
+def why_verify_again(promotion: Promotion, others: Sequence[Promotion]) -> str | None:
+    """Why a release that requires this one waits for another promotion, such as after a ``helm rollback`` by hand."""
+    if promotion.status.verified_at is None:
+        return None
+    for other in others:
+        if other.spec.environment_ref != promotion.spec.environment_ref or other.status.has_ended:
+            continue
+        gates = (gate for gate in other.status.gates if gate.reason == reasons.REQUIREMENT_NOT_VERIFIED)
+        steps = (step for gate in gates for step in gate.steps or () if step.action is StepAction.PROMOTE)
+        if any(step.object.name == promotion.spec.release_ref.name for step in steps):
+            return f"it was changed since it was verified, and {other.spec.release_ref.name} requires it"
+    return None
+
+
 def _has_lost_sign_off(promotion: Promotion, release: Release) -> bool:
     """Whether the sign-off that ended this promotion was taken back, or somebody has rejected the release since.
 

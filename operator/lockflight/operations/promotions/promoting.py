@@ -18,7 +18,7 @@ from lockflight.operations.common.objects import create, edit_by_name, get, list
 from lockflight.operations.common.permissions import is_on_call, may
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.successors import require_no_successor
-from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again
+from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again, why_verify_again
 from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.approvals.rights import is_only_on_call
@@ -201,6 +201,7 @@ def _existing_promotion(  # noqa: PLR0913
         return (
             why_deploy_again(app, deployed, application, environment, release)
             or why_test_again(deployed, peers)
+            or why_verify_again(deployed, peers)
             or deployed
         )
     if action is Action.ROLLBACK:

@@ -44,7 +44,6 @@ lazy from lockflight.policy.gates.together import obstacle_in_group
 
 REQUIREMENT_MISSING = Reason("RequirementMissing", "Dependency missing", Awaits.PEOPLE)
 REQUIREMENT_NOT_MET = Reason("RequirementNotMet", "Wrong dependency version", Awaits.PEOPLE)
-REQUIREMENT_NOT_VERIFIED = Reason("RequirementNotVerified", "Dependency not verified", Awaits.PEOPLE)
 
 _MISMATCHES = (REQUIREMENT_NOT_MET, reasons.BREAKS_DEPENDENT)
 
@@ -283,7 +282,7 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication) -> _Problem | N
         return problem(REQUIREMENT_NOT_MET, f"but {environment} runs {n.release.spec.version}")
     if not n.verified:
         text = f"but {n.release.metadata.name} is not verified in {environment}"
-        return problem(REQUIREMENT_NOT_VERIFIED, text)
+        return problem(reasons.REQUIREMENT_NOT_VERIFIED, text)
     return None
 
 
