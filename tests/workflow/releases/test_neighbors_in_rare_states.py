@@ -88,3 +88,33 @@ async def test_a_required_release_that_was_put_back_by_hand_can_be_verified_agai
     await say(fake, "promote ledger-1.2.0 --env integration")
     assert await fake.phase(waits) == "Succeeded"
     assert "nothing to deploy" in await say(fake, "promote ledger-1.2.0 --env integration")
+
+
+async def test_a_back_out_does_not_make_half_an_application_whole(fake: FakeWorld) -> None:
+    await two_components(fake)
+    await abort_removal(fake)
+    fake.helm.fail("ledger-web", "it does not start")
+    assert await fake.phase(await brought(fake, await ledger(fake, "1.2.1", values=TWO))) == "RolledBack"
+    assert fake.helm.deployed(LEDGER, "ledger-web") is None
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    assert (row["release"], row["state"], row.get("verifiedAt")) == ("ledger-1.2.0", "PartlyRemoved", None)
+    await fake.advance(minutes=1)
+    await say(fake, "promote ledger-1.2.0 --env integration")
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    assert row["state"] == "Succeeded"
+
+
+async def test_it_stays_partly_removed_when_the_removal_is_deleted(fake: FakeWorld) -> None:
+    await two_components(fake)
+    await abort_removal(fake)
+    assert not (await fake.status("Promotion", "remove")).get("inUse")
+    await fake.delete("Promotion", "remove")
+    await fake.edit("Environment", "integration", drift={"mode": "Correct"})
+    for _ in range(3):
+        await look(fake)
+    assert fake.helm.deployed(LEDGER, "ledger-web") is None
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    assert (row["state"], row.get("verifiedAt")) == ("PartlyRemoved", None)
+    await say(fake, "promote ledger-1.2.0 --env integration")
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    assert row["state"] == "Succeeded"

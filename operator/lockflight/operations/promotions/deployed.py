@@ -24,7 +24,7 @@ from lockflight.operations.common.errors import ForbiddenError, TimedOutError
 from lockflight.operations.common.objects import get, missing_operator, wait_for
 from lockflight.operations.common.session import Session
 from lockflight.policy.promotions.analysis.watch import is_watched
-from lockflight.policy.promotions.progress import failed_watch, has_left_changes
+from lockflight.policy.promotions.progress import PARTLY_REMOVED, failed_watch, has_left_changes
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
 """Time after which the environment's status reflects a promotion."""
@@ -40,8 +40,8 @@ def still_runs(
     if any(_came_after(peer, promotion, application) for peer in peers):
         return False
     running = environment.targets_of(application)
-    if any(target.promotion_uid == promotion.metadata.uid for target in running):
-        return True
+    if own := [target for target in running if target.promotion_uid == promotion.metadata.uid]:
+        return all(target.state != PARTLY_REMOVED for target in own)
     # The environment's status is updated after the promotion's, so a newer promotion determines what runs.
     deployed, finished = promotion.status.deployed_at, promotion.status.finished_at
     if running:

@@ -44,6 +44,8 @@ class _Fold:
         if stored is not None and all(each.metadata.name != stored.promotion for each in promotions):
             # Had one of these come after the deleted promotion of that second, the row would show it (ADR 0389).
             deployments = [each for each in deployments if not each.ran_within(stored.deployed_at)]
+        if stored is not None and _outlasts_its_removal(stored, deployments):
+            deployments = [each for each in deployments if each.started_at > stored.deployed_at]
         if deployer is not None and _was_backed_out(deployer):
             row = None
         for each in deployments:
@@ -85,6 +87,8 @@ class _Fold:
             and (row.verified_at or failed.remediation != "Rollback")
         ):
             return row
+        if row is not None and is_shown and row.state == PARTLY_REMOVED and not self._is_whole(row, failed):
+            return row
         returned = self._row_of(deployer) if deployer else None
         if returned is not None and returned.application != failed.application:
             # What is left ran under its former name.
@@ -95,6 +99,14 @@ class _Fold:
             return row if is_shown else _mixed(row, failed)
         # With the time of the failure, the row stays right even if the failed promotion is deleted before earlier ones.
         return returned.with_fields(deployed_at=failed.finished_at)
+
+    def _is_whole(self, row: TargetStatus, failed: Deployment) -> bool:
+        """Whether the failed deployment has left each component of the row's release."""
+        release, promotion = self._releases.get(row.release), failed.promotion
+        if release is None or promotion is None:
+            return False
+        left = {each.helm_release for each in failed.left}
+        return release.spec.helm_releases(promotion.spec.environment_ref.name) <= left
 
     def _row_of(self, deployment: Deployment) -> TargetStatus | None:
         promotion, release = deployment.promotion, self._releases.get(deployment.release)
@@ -166,6 +178,12 @@ def _after_removal(row: TargetStatus | None, removal: Deployment) -> TargetStatu
         return None
     has_begun = not removal.hands_over and any(each.state != "Pending" for each in promotion.status.components)
     return row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None) if has_begun else row
+
+
+def _outlasts_its_removal(row: TargetStatus, deployments: Iterable[Deployment]) -> bool:
+    """Whether only the row still knows that it is partly removed, because that promotion was deleted."""
+    removals = (each for each in deployments if each.action is Action.REMOVE and each.promotion)
+    return row.state == PARTLY_REMOVED and all(each.started_at < row.deployed_at for each in removals)
 
 
 def removes(removal: Promotion, row: TargetStatus) -> bool:
