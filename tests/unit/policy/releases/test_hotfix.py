@@ -485,7 +485,9 @@ def test_nobody_is_asked_to_accept_a_loss_for_a_release_that_lacks_a_hotfix() ->
 def test_only_a_verified_release_in_a_cluster_of_production_proves_a_base(verified_at, tier, is_base) -> None:
     base = BASE.with_fields(status=BASE.status.with_fields(environments=()))
     there = environment("regions", tier, target={"clusters": ["eu", "us"]})
-    row = TargetStatus.model_construct(application="payments", digest=base.status.digest, verified_at=verified_at)
+    row = TargetStatus.model_construct(
+        application="payments", release=base.metadata.name, digest=base.status.digest, verified_at=verified_at
+    )
     there = there.with_fields(status=there.status.with_fields(targets=(row,)))
     s = entering(
         environments=(*FIVE, there), releases_by_name={each.metadata.name: each for each in (base, NEXT, made())}
