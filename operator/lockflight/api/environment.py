@@ -768,6 +768,11 @@ class TargetStatus(Schema):
         return tuple(dict.fromkeys(mixed)) or (self.version,)
 
     @property
+    def versions_in_place(self) -> tuple[str, ...]:
+        """The versions that run, and those that Helm still counts as deployed although their objects were replaced."""
+        return *self.running_versions, *(each.version for each in self.components or ())
+
+    @property
     def parts(self) -> tuple[TargetStatus, ...]:
         """A row for each release that Helm has deployed. Ask this, not ``release``, to learn what runs.
 
@@ -794,7 +799,7 @@ class TargetStatus(Schema):
 
     def runs(self, application: str, version: str) -> bool:
         """Whether anything of that version runs, even if Helm has failed after it applied only some objects."""
-        return application == self.application and version in self.running_versions
+        return application == self.application and version in self.versions_in_place
 
     @property
     def shown_version(self) -> str:

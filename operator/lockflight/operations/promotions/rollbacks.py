@@ -7,6 +7,7 @@ change of a deployment also "covers" the rollback that it has planned, which the
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec, Strategy
 from lockflight.api.common import ChangeType, Ref, Tier
@@ -35,7 +36,7 @@ from lockflight.policy.history.way_back import changed_only_values, release_befo
 from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetPromotions
 from lockflight.policy.promotions.progress import is_in_all_clusters
 from lockflight.policy.promotions.waves import environment_targets
-from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.versions import highest_running, version_order
 from lockflight.policy.targets.places import copies_of
 
 
@@ -158,7 +159,8 @@ def _is_undone_by_uninstalling(
 ) -> bool:
     """Whether going back means uninstalling. ``change`` is None if it may not be read; the gate decides then."""
     if change is None:
-        deployment = history.promotions.by_uid.get(_last_deployment_uid(history, running))
+        is_last = _last_deployment_uid(history, running) == running.promotion_uid
+        deployment = history.promotions.by_uid.get(running.promotion_uid) if is_last else None
         is_deployment = deployment is not None and deployment.spec.action is Action.DEPLOY
         return is_deployment and release_before(history, deployment) is None and not running.adopted
     deployed = {use.promotion_uid for use in change.status.used_by if not use.rollback}
@@ -188,7 +190,9 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     unknown = [each for each in target.status.unknown_targets or () if each.application not in known]
     asked = [each for each in unknown if application in (None, each.application)]
     if len(rows) == 1 and not asked:
-        return rows[0]
+        # A failure has changed a cluster later than the same deployment reached the others.
+        mixed = (row for row in found if row.components and row.release == rows[0].release)
+        return next(mixed, rows[0])
     if len(asked) == 1 and not rows:
         command = app.command(f"emergency rollback --to RELEASE --env {name} --incident INCIDENT")
         msg = f"what runs of {asked[0].application} in {name} is {asked[0]} until its next promotion there"
@@ -262,13 +266,15 @@ def earlier_releases(app: Session, target: Environment, running: TargetStatus) -
     If a later deployment has not completed, the first is the release that it began to replace.
     """
     history = _history(app, target, running)
-    last = history.last_change()
-    is_half_replaced = running.components is not None or (
+    last = history.promotions.by_uid.get(_last_deployment_uid(history, running))
+    highest = version_order(running.version)
+    # Only lower versions beside it are the work of a failed rollback, which must not be taken back to where it began.
+    is_going_back = highest_running(running) <= highest and running.running_versions != (running.version,)
+    is_half_replaced = (running.components is not None and not is_going_back) or (
         last is not None and last.spec.action is Action.DEPLOY and last.spec.release_ref.name != running.release
     )
     others = [each for each in history.verified_releases() if is_half_replaced or each.metadata.name != running.release]
     # Only a release with a higher version needs the costly check of ``way_back``.
-    highest = version_order(running.version)
     return [
         release
         for release in others
@@ -353,7 +359,8 @@ def _last_deployment_uid(history: HelmHistory, running: TargetStatus) -> str:
     if last is not None and (last.spec.action is Action.DEPLOY or last.status.phase is Phase.SUCCEEDED):
         return last.metadata.uid
     # An uninstall or a rollback that has failed can be ordered again, and still undoes the deployment before it.
-    since = (each for each in reversed(history.known) if running.components and each.started_at >= running.deployed_at)
+    later = takewhile(lambda each: each.uid != running.promotion_uid, reversed(history.known))
+    since = (each for each in later if each.started_at >= running.deployed_at)
     left = (each.uid for each in since if each.action is Action.DEPLOY and each.has_left_changes)
     return next(left, running.promotion_uid)
 
@@ -449,8 +456,9 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
 def plan_to_undo(app: Session, request: RollbackRequest) -> dict[str, object]:
     """The rollback plan of a rollback or a removal. Only a deployment brings back what those take away."""
     # The version of an old copy may be lower than the one that runs.
-    rows = request.target.parts_of(request.release.spec.application)
-    running = max(rows, key=lambda row: row.deployed_at).release if rows else request.release.metadata.name
+    rows, own = request.target.parts_of(request.release.spec.application), request.release.metadata.name
+    lost = [row for row in rows if request.removes or row.release != own]
+    running = max(lost, key=lambda row: row.deployed_at).release if lost else own
     command = promote_command(app.namespace, running, request.target.metadata.name)
     return {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
 

@@ -78,7 +78,7 @@ def build_order(release: Release) -> tuple[str, VersionOrder]:
 
 def highest_running(target: TargetStatus) -> VersionOrder:
     """The order of the highest version of which anything runs there. A label that is no version is left out."""
-    return max(map(version_order, filter(is_version, target.running_versions)), default=version_order(target.version))
+    return max(map(version_order, filter(is_version, target.versions_in_place)), default=version_order(target.version))
 
 
 def runs_higher_version(environment: Environment, release: Release) -> bool:
