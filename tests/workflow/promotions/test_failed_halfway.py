@@ -12,6 +12,7 @@ from tests.workflow.promotions.test_left_by_a_failure import (
     TARGET,
     bring,
     first_release,
+    left_running,
     say,
 )
 from tests.workflow.promotions.test_stops_while_applying import STOPS, deploy, stop_during
@@ -101,6 +102,16 @@ async def test_a_second_rollback_does_not_uninstall(fake: FakeWorld, failure) ->
 async def test_a_rollback_names_what_was_left_in_the_first_cluster(fake: FakeWorld) -> None:
     await left_in_the_first_cluster(fake)
     assert "back from payments 1.1.0 (Mixed) to payments-1.0.0?" in await say(fake, ROLLBACK)
+
+
+async def test_a_failed_rollback_does_not_let_the_first_change_cover_an_uninstall(fake: FakeWorld) -> None:
+    await left_running(fake)
+    await fail_to_roll_back(fake)
+    under = {"action": "Remove", "changeRequestRef": {"name": "chg-1.0.0"}}
+    removal = await fake.promote("payments-1.0.0", "production", name="uninstall", **under)
+    await fake.advance(minutes=1)
+    assert await fake.running("production") == {"app": "1.1.0"}
+    assert "was not deployed under change chg-1.0.0" in await fake.succeeded_message(removal)
 
 
 async def test_a_rollback_is_not_undone_by_promoting_the_release_that_it_returns_to(fake: FakeWorld) -> None:

@@ -21,7 +21,7 @@ from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.history.order import in_start_order
-from lockflight.policy.history.running_revisions import is_complete
+from lockflight.policy.history.running_revisions import is_complete, running_revisions
 from lockflight.policy.history.way_back import (
     changed_only_values,
     deployments_under_change,
@@ -278,12 +278,17 @@ def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> Par
     failed = {use.promotion_uid for use in uses if use.rollback and not use.finished}
     # Helm gives the revision of a rollback the labels of the one that it returns to.
     earlier = {(each.helm_release, each.promotion_uid) for each in s.observed.revisions if is_complete(each)}
+    replaced = {
+        each.helm_release for each in running_revisions(s.observed.revisions) if each.promotion_uid not in deployed
+    }
 
     def is_failed_rollback(revision: Revision) -> bool:
         is_return = (revision.helm_release, revision.promotion_uid) in earlier or revision.promotion_uid in failed
         # A removal that fails also marks its revision as failed, but that one has run.
         is_unfinished = (revision.earlier_status or revision.status) in _UNFINISHED
-        return is_return and is_unfinished and revision.promotion_uid not in deployed
+        # A failed return to the change's own deployment has not brought that back.
+        is_own = revision.promotion_uid in deployed and revision.helm_release not in replaced
+        return is_return and is_unfinished and not is_own
 
     return with_observed(s, revisions=tuple(each for each in s.observed.revisions if not is_failed_rollback(each)))
 
