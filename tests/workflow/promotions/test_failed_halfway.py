@@ -114,6 +114,16 @@ async def test_a_failed_rollback_does_not_let_the_first_change_cover_an_uninstal
     assert "was not deployed under change chg-1.0.0" in await fake.succeeded_message(removal)
 
 
+@pytest.mark.parametrize("failure", [half_deployed, half_rolled_back, only_objects_rolled_back, failed_in_a_hook])
+async def test_it_can_be_removed(fake: FakeWorld, failure) -> None:
+    await failure(fake)
+    await say(fake, "emergency remove payments --env production --incident INC-1 --name inc --yes")
+    assert await fake.running("production")
+    await fake.approve("inc", "erin", role="ecab")
+    await fake.settle()
+    assert await fake.running("production") == {}
+
+
 async def test_a_rollback_is_not_undone_by_promoting_the_release_that_it_returns_to(fake: FakeWorld) -> None:
     await half_deployed(fake)
     await say(fake, "emergency rollback --env production --incident INC-1 --name inc")

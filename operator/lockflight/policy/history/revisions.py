@@ -11,7 +11,7 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.history.helm import target_history, version_of
-from lockflight.policy.history.running_revisions import newest_of_each, settled_revision
+from lockflight.policy.history.running_revisions import newest_of_each, running_revisions, settled_revision
 from lockflight.policy.history.way_back import deployments_under_change, way_back
 from lockflight.policy.plans.model import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.promotions.gate_input import ApplicationReleases, PartialInput
@@ -116,7 +116,10 @@ def removal_plan(  # noqa: PLR0913
     if not rows:
         message = f"nothing to remove: Lockflight has deployed nothing of {application} in {namespace}"
         return PlanProblem(reasons.NOTHING_TO_REMOVE, message, final=True)
-    if not any(ApplicationReleases.of(releases).is_build(release, row.release_digest, row.version) for row in rows):
+    # Where the newest revision has failed, the release that it was to replace still runs.
+    known = ApplicationReleases.of(releases)
+    is_newest = any(known.is_build(release, row.release_digest, row.version) for row in rows)
+    if not (is_newest or any(known.has_deployed(release, each) for each in running_revisions(revisions))):
         deployed = sorted({row.release or row.version or row.helm_release for row in rows})
         message = (
             f"{release.metadata.name} is not deployed in {namespace}: the deployed release is {' or '.join(deployed)}"
