@@ -4,6 +4,7 @@ import pytest
 
 from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.fleet import small_fleet
+from tests.workflow.history.test_migrations import emergency
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_left_by_a_failure import (
     APP,
@@ -18,6 +19,7 @@ from tests.workflow.promotions.test_left_by_a_failure import (
 from tests.workflow.promotions.test_stops_while_applying import STOPS, deploy, stop_during
 from tests.workflow.promotions.test_waves import approved, regions, versions
 from tests.workflow.targets.test_drift import as_it_was, scaled
+from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 BOTH = ("app", "web")
@@ -122,6 +124,18 @@ async def test_it_can_be_removed(fake: FakeWorld, failure) -> None:
     await fake.approve("inc", "erin", role="ecab")
     await fake.settle()
     assert await fake.running("production") == {}
+
+
+@pytest.mark.parametrize("failure", [half_deployed, half_rolled_back])
+async def test_whoever_builds_a_hotfix_on_two_releases_is_told_the_way_out(fake: FakeWorld, failure) -> None:
+    await failure(fake)
+    refusal = await run_as(fake, "jo", emergency("1.1.1", "--set /web:retry=yes").split(), fake.stack)
+    assert (refusal.exit_code, "roll back first" in " ".join(refusal.output.split())) == (1, True)
+    await say(fake, ROLLBACK)
+    await say(fake, emergency("1.1.1", "--set /web:retry=yes"))
+    await fake.approve("inc-1.1.1", "erin", role="ecab")
+    await fake.settle()
+    assert await fake.running("production") == dict.fromkeys(BOTH, "1.1.1")
 
 
 async def test_a_rollback_is_not_undone_by_promoting_the_release_that_it_returns_to(fake: FakeWorld) -> None:

@@ -60,7 +60,11 @@ def wrong_base(s: PartialInput) -> str | None:
             running = _what_runs_instead(s, base, release)
             if running is None or (was_lost and not running_revisions(s.observed.revisions)):
                 return None
-            return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
+            problem = f"spec.basedOn is {name}, but {s.effective.name} runs {running}"
+            known = ApplicationReleases.of(s.objects.releases_by_name)
+            if any(known.has_deployed(base, each) for each in running_revisions(s.observed.revisions)):
+                return f"{problem} in some components, and a hotfix needs one base in all of them: roll back first"
+            return f"{problem}: base the hotfix on what runs there"
         if s.request.has_begun:
             # The base was checked before the start. What runs now is already the result of this promotion.
             return None
