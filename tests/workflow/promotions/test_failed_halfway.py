@@ -18,6 +18,7 @@ from tests.workflow.promotions.test_left_by_a_failure import (
 )
 from tests.workflow.promotions.test_stops_while_applying import STOPS, deploy, stop_during
 from tests.workflow.promotions.test_waves import approved, regions, versions
+from tests.workflow.releases.test_requires import ledger
 from tests.workflow.targets.test_drift import as_it_was, scaled
 from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -143,6 +144,18 @@ async def test_a_rollback_is_not_undone_by_promoting_the_release_that_it_returns
     await say(fake, "emergency rollback --env production --incident INC-1 --name inc")
     (step,) = (await fake.raw("ChangeRequest", "inc"))["spec"]["rollbackPlan"]["steps"]
     assert "promote payments-1.1.0" in step
+
+
+async def test_nothing_is_recorded_as_verified_beside_a_release_that_one_cluster_has_lost(fake: FakeWorld) -> None:
+    await left_in_the_first_cluster(fake)
+    for name in ("eu", "us"):
+        fake.cluster.put_namespace(
+            f"{name}/ledger-production", stack="payments", environment="production", tier="Production"
+        )
+    promotion = await bring(fake, await ledger(fake, "1.2.0"))
+    await fake.advance(hours=3)
+    assert await fake.phase(promotion) == "Succeeded"
+    assert not (await fake.status("Promotion", promotion)).get("beside")
 
 
 async def test_a_second_rollback_still_warns_of_earlier_values(fake: FakeWorld) -> None:

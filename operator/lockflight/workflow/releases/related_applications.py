@@ -120,7 +120,7 @@ def verified_alongside(
         return ()
     rows = running_targets(deps, environment)
     # If clusters run different releases of an application, it is unknown which one counts.
-    releases = Counter(name for name, _ in {(row.application, row.release) for row in rows})
+    releases = Counter(name for name, _ in {(row.application, row.shown_release) for row in rows})
     clear = {row.application: row for row in rows if releases[row.application] == 1}
     related = {
         each.application for own in deps.store.siblings(stack, application).values() for each in own.spec.requires
