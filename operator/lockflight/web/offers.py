@@ -227,7 +227,8 @@ class StackOffers:
         if has_way_back:
             offers.append(Offer("Emergency rollback", link("emergency", *place), "danger", about))
         # A fix is usually the next version, not the one that is being developed.
-        newer = (release for release in releases if _is_newer(release, running) and release.hold is None)
+        newer = (release for release in releases if version_order(release.spec.version) > min(runs))
+        newer = (release for release in newer if release.hold is None)
         newer = (release for release in newer if not self._was_taken_back(release, environment))
         newer = (release for release in newer if may_follow(target, release, self._releases[application]))
         if (fix := min(newer, key=lambda release: version_order(release.spec.version), default=None)) is not None:
