@@ -349,7 +349,10 @@ def _unknown_dependent(inputs: GateInput, n: RelatedApplication, own: Release | 
     if not n.problem:
         return None
     application = inputs.release.spec.application
-    lowest = min((version_order(each.version) for each in inputs.environment.targets_of(n.application)), default=None)
+    listed = [each.version for each in inputs.environment.targets_of(n.application)]
+    if (unknown := inputs.environment.unknown_target(n.application)) is not None and unknown.last_started:
+        listed.append(unknown.last_started)
+    lowest = min(map(version_order, listed), default=None)
     possible = (each for each in n.releases.values() if lowest is None or version_order(each.spec.version) >= lowest)
     if (refusing := next((each for each in possible if not accepts(each, application, own)), None)) is None:
         return None

@@ -16,6 +16,7 @@ from lockflight.api.neighbors import Beside
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseSpec
 from lockflight.policy.common.request import Request
+from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.plans.model import Revision
@@ -121,7 +122,9 @@ def verified_alongside(
     rows = running_targets(deps, environment)
     # If clusters run different releases of an application, it is unknown which one counts.
     releases = Counter(name for name, _ in {(row.application, row.shown_release) for row in rows})
-    clear = {row.application: row for row in rows if releases[row.application] == 1}
+    drifted = (row for row in rows if any(each.application == row.application for each in environment.status.drift))
+    replaced = {row.application for row in drifted if is_replaced_by_hand(environment, row.promotion_uid)}
+    clear = {row.application: row for row in rows if releases[row.application] == 1 and row.application not in replaced}
     related = {
         each.application for own in deps.store.siblings(stack, application).values() for each in own.spec.requires
     }
@@ -160,7 +163,7 @@ def _releases_requiring(
 def _releases_in_environment(
     deps: ReadContext, environment: Environment, application: str, *, waiting: bool
 ) -> Iterator[Release]:
-    """The releases of other applications that run or are being deployed there; with ``waiting``, also waiting ones."""
+    """The releases of other applications that may run or are being deployed there; with ``waiting``, waiting ones."""
     stack, name = environment.metadata.namespace, environment.metadata.name
     at_work: Iterable[Promotion] = deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, name)
     if waiting:
@@ -172,6 +175,8 @@ def _releases_in_environment(
         siblings = deps.store.siblings(stack, row.application) if row.components else {}
         names += row.running_releases
         names += (other for other, each in siblings.items() if row.runs(row.application, each.spec.version))
+    for unknown in environment.status.unknown_targets or ():
+        names += deps.store.siblings(stack, unknown.application)
     for release_name in dict.fromkeys((*names, *(p.spec.release_ref.name for p in at_work))):
         release = deps.store.get(Release, stack, release_name)
         if release is not None and release.spec.application != application:
