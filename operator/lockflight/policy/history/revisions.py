@@ -106,10 +106,12 @@ def removal_plan(  # noqa: PLR0913
     revisions: Sequence[Revision],
     releases: Mapping[str, Release],
     options: RemovalOptions | None,
+    in_other_cluster: bool = False,
 ) -> Plan | PlanProblem:
     """The plan that removes the whole application of ``release``, which must be the deployed one.
 
-    ``revisions`` are the application's revisions in Helm's storage, ``releases`` its releases.
+    ``revisions`` are the application's revisions in Helm's storage, ``releases`` its releases. If ``release`` is
+    the deployed one ``in_other_cluster`` of the environment, the plan removes whichever release runs in this one.
     """
     application = release.spec.application
     rows = removable_helm_releases(revisions, releases)
@@ -119,7 +121,8 @@ def removal_plan(  # noqa: PLR0913
     # Where the newest revision has failed, the release that it was to replace still runs.
     known = ApplicationReleases.of(releases)
     is_newest = any(known.is_build(release, row.release_digest, row.version) for row in rows)
-    if not (is_newest or any(known.has_deployed(release, each) for each in running_revisions(revisions))):
+    is_running = any(known.has_deployed(release, each) for each in running_revisions(revisions))
+    if not (is_newest or is_running or in_other_cluster):
         deployed = sorted({row.release or row.version or row.helm_release for row in rows})
         message = (
             f"{release.metadata.name} is not deployed in {namespace}: the deployed release is {' or '.join(deployed)}"

@@ -489,13 +489,15 @@ def render_job(
     )
 
 
-def planned_removal(
+def planned_removal(  # noqa: PLR0913
     deps: Deps,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
     revisions: tuple[Revision, ...],
     options: RemovalOptions | None,
+    *,
+    in_other_cluster: bool = False,
 ) -> Planned | PlanProblem:
     """The plan to remove the release's application, from what is in Helm's storage."""
     stack, application = environment.metadata.namespace, release.spec.application
@@ -511,6 +513,7 @@ def planned_removal(
         revisions=revisions,
         releases=deps.store.siblings(stack, application),
         options=options,
+        in_other_cluster=in_other_cluster,
     )
     return plan if isinstance(plan, PlanProblem) else Planned(plan, {}, {})
 

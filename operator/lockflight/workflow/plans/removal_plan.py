@@ -9,7 +9,7 @@ from dataclasses import replace
 from lockflight.api import reasons
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.next_steps import DELIVERY_TEAM
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.common.commands import remove_command
@@ -19,7 +19,7 @@ from lockflight.policy.plans.model import Advice, PlanProblem, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
 from lockflight.policy.targets.places import why_nothing_to_remove
-from lockflight.workflow.history.passed_environments import current_targets_and_copies
+from lockflight.workflow.history.passed_environments import current_targets, current_targets_and_copies
 from lockflight.workflow.plans.planning import planned_removal
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -39,10 +39,10 @@ def plan_removal(  # noqa: PLR0913
 
     ``used_by`` has the UIDs of the promotions that have started under the change. A plan that they carried out is kept.
     """
-    planned, application = (
-        planned_removal(deps, release, environment, effective, revisions, options),
-        release.spec.application,
-    )
+    is_of_copy = options is not None and bool(options.left_in)
+    elsewhere = not is_of_copy and _is_in_other_cluster(deps, release, environment)
+    planned = planned_removal(deps, release, environment, effective, revisions, options, in_other_cluster=elsewhere)
+    application = release.spec.application
     has_nothing = isinstance(planned, PlanProblem) and planned.reason == reasons.NOTHING_TO_REMOVE
     if not has_nothing or why_nothing_to_remove(environment, application, options):
         return planned
@@ -57,13 +57,31 @@ def plan_removal(  # noqa: PLR0913
         problem = f"nothing to hand over: {application} is no longer installed in {row.namespace}"
         advice = Advice(DELIVERY_TEAM, "record that", command)
         return PlanProblem.advising(reasons.RELEASE_NOT_DEPLOYED, problem, advice, final=True)
-    shown = planned_removal(deps, release, environment, effective, revisions_from_status(row), options)
+    recorded = revisions_from_status(row)
+    shown = planned_removal(deps, release, environment, effective, recorded, options, in_other_cluster=elsewhere)
     if isinstance(shown, PlanProblem):
         return shown
     # Whoever approves that nothing is deleted does not approve deleting what a backup brings back.
     digest = canonical_digest({"gone": shown.plan.digest})
     removes = tuple(replace(each, is_gone=True) for each in shown.plan.removes)
     return replace(shown, plan=replace(shown.plan, digest=digest, removes=removes))
+
+
+def _is_in_other_cluster(deps: Deps, release: Release, environment: Environment) -> bool:
+    """Whether the release runs in another cluster of the environment, or did until its removal began.
+
+    A removal names one release, but clusters run different ones during a pause, and after a failure.
+    """
+    if not environment.clusters:
+        return False
+    meta, application, name = environment.metadata, release.spec.application, release.metadata.name
+    targets = current_targets(deps, deps.store.get(Environment, meta.namespace, meta.name) or environment)
+    here = environment.target_namespace(application)
+    if any(name in row.running_releases for row in targets if row.namespace != here):
+        return True
+    promotions = deps.store.promotions_into(meta.namespace, application, meta.name)
+    removals = (each for each in promotions if (each.spec.action, each.spec.release_ref.name) == (Action.REMOVE, name))
+    return any(len(each.status.waves) > 1 and each.status.execution and not each.status.has_ended for each in removals)
 
 
 def _shown(deps: Deps, environment: Environment, application: str) -> TargetStatus | None:
