@@ -2,7 +2,9 @@
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
 from tests.workflow.changes.test_emergency import RULE
+from tests.workflow.history.test_migrations import deploy
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_left_by_a_failure import APP, TARGET, say
 from tests.workflow.promotions.test_stops_while_applying import STOPS, stop_during
@@ -72,3 +74,39 @@ async def test_the_first_change_covers_no_uninstall_while_one_cluster_has_a_late
     await fake.promote("payments-1.0.0", "production", name="uninstall", **under)
     await fake.advance(minutes=1)
     assert versions(fake) == {"eu": "1.1.0", "us": "1.0.0"}
+
+
+async def test_a_removal_names_every_cluster_that_it_has_emptied(fake: FakeWorld) -> None:
+    await in_the_pause(fake)
+    await remove(fake)
+    assert f"removed from eu/{TARGET}, us/{TARGET}: {APP}" in await fake.succeeded_message(REMOVAL)
+    (plan,) = (await fake.status("ChangeRequest", REMOVAL))["plans"]
+    assert "in eu" in plan["summary"]
+
+
+async def test_a_removal_that_fails_in_the_second_cluster_says_so_and_can_be_repeated(fake: FakeWorld) -> None:
+    await failed_in_us(fake)
+    uninstall = fake.helm.uninstall
+
+    async def fail_in_us(namespace: str, *arguments, **options):
+        if namespace == f"us/{TARGET}":
+            fake.helm.fail(APP, at="hook")
+        return await uninstall(namespace, *arguments, **options)
+
+    fake.helm.uninstall = fail_in_us
+    await remove(fake)
+    del fake.helm.uninstall
+    assert versions(fake) == {"us": "1.0.0"}
+    (record,) = (each.spec for each in fake.records(AuditAction.FINISHED) if each.spec.subject.name == REMOVAL)
+    assert "payments was removed in eu, but not in us" in record.dump()["facts"]["message"]
+    await remove(fake, "payments-1.0.0-production-remove")
+    assert versions(fake) == {}
+
+
+async def test_nobody_is_told_to_roll_back_a_migration_that_one_cluster_has(fake: FakeWorld) -> None:
+    await first_release(fake)
+    promotion = await deploy(fake, "1.1.0", irreversible=["app"])
+    fake.helm.fail(APP, at="hook")
+    await fake.advance(hours=2)
+    said = await fake.succeeded_message(promotion)
+    assert said.endswith("promote payments-1.1.0 --env production; it is irreversible, so there is no way back")

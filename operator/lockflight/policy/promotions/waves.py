@@ -554,12 +554,15 @@ def reopen_only_wave(waves: Sequence[WaveStatus]) -> tuple[WaveStatus, ...]:
 def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
     """Which cluster is in which state after the promotion ended early, and what to do; empty without others."""
     done = clusters_with_release(waves)
-    if not done or len(done) == len(waves) or promotion.spec.action is Action.REMOVE:
+    if not done or len(done) == len(waves):
         return ""
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
     application = promotion.status.application or "APPLICATION"
     command = f"lockflight -n {promotion.metadata.namespace}"
     left = ", ".join(f"{wave.cluster} ({_WORDS[wave.state]})" for wave in waves if wave.cluster not in done)
+    if promotion.spec.action is Action.REMOVE:
+        how = "handed over" if promotion.spec.hands_over else "removed"
+        return f"{application} was {how} in {', '.join(done)}, but not in {left}"
     if promotion.spec.action is Action.ROLLBACK:
         return (
             f"{release} is back in {', '.join(done)}, but not in {left}: to continue there, run {command} rollback "
@@ -570,10 +573,14 @@ def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
             f"{release} is adopted in {', '.join(done)}, but not in {left}: to continue there, run {command} promote "
             f"{release} --env {environment}"
         )
+    back = (
+        "it is irreversible, so there is no way back"
+        if promotion.status.irreversible
+        else f"to go back everywhere, run {command} rollback {application} --env {environment}"
+    )
     return (
         f"{release} was deployed to {', '.join(done)}, but not to {left}: to continue there, run {command} promote "
-        f"{release} --env {environment}; to go back everywhere, run {command} rollback {application} "
-        f"--env {environment}"
+        f"{release} --env {environment}; {back}"
     )
 
 

@@ -289,12 +289,13 @@ def _combine(
     known = {**(removed or {}), **known}
     digests = {cluster: known[cluster] for cluster in found if cluster in known}
     first = next(iter(rows.values()))
+    emptied = (f"in {cluster}: already carried out" for cluster in removed or () if cluster not in rows)
     return replace(
         first,
         plan=replace(first.plan, digest=common_digest(digests)),
         risk=_highest_risk({cluster: each.risk for cluster, each in rows.items()}),
         base=_common_base(found, recorded),
-        summary_parts=tuple(_summary_by_cluster(rows, recorded)),
+        summary_parts=(*emptied, *_summary_by_cluster(rows, recorded)),
         first=not recorded and all(a.first for a in rows.values()),
         by_cluster=rows,
         immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable)),

@@ -7,12 +7,13 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
-from lockflight.api.address import cluster_of
+from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.deployer import tool_in
 from lockflight.api.promotion import ComponentStatus, Phase, RemovedStatus
 from lockflight.policy.history.revisions import newest_revision
 from lockflight.policy.history.running_revisions import is_complete
 from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.promotions.waves import describe_waves, end_waves
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
@@ -84,16 +85,19 @@ async def _finish_removal(run: Run, failure: Failure | None, *, is_intact: bool 
     remaining = [row.helm_release for row in rows if row.state not in _DONE]
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     hands_over = run.promotion.spec.hands_over
+    places = ", ".join(address_of(w.cluster, namespace_in(run.namespace)) for w in run.status.waves) or run.namespace
     if failure is None and hands_over:
-        phase, message = Phase.SUCCEEDED, f"handed over, and kept running in {run.namespace}: {', '.join(removed)}"
+        phase, message = Phase.SUCCEEDED, f"handed over, and kept running in {places}: {', '.join(removed)}"
     elif failure is None:
         notes = (row.message for row in rows if row.message)
-        phase, message = Phase.SUCCEEDED, "; ".join((f"removed from {run.namespace}: {', '.join(removed)}", *notes))
+        phase, message = Phase.SUCCEEDED, "; ".join((f"removed from {places}: {', '.join(removed)}", *notes))
     else:
         phase = Phase.ABORTED if failure.aborted else Phase.FAILED
         parts = [failure.message, f"removed: {', '.join(removed) or 'nothing'}", f"left: {', '.join(remaining)}"]
         if hands_over:
             parts = [failure.message, "nothing was deleted, and it is still managed here"]
+        if clusters := describe_waves(run.promotion, end_waves(run.status.waves, taken_back=False)):
+            parts = [clusters, f"in {run.namespace}: {'; '.join(parts)}"]
         message = f"{'; '.join(parts)}; remove it again, or promote what should run there"
     status = finished_status(run.status, phase, phase.value, message, now, generation=generation)
     if is_intact and not removed and status.execution is not None:
