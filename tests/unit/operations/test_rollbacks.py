@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from lockflight.api.environment import TargetStatus
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.operations.changes.consequences import read_consequences
@@ -396,7 +396,8 @@ def test_which_change_covers_todays_values(given, cover):
 
 def test_a_retreat_says_what_it_does():
     running = TargetStatus.model_validate(row("2.0.0"))
-    assert "uninstalling" in retreat(Action.REMOVE).describe(running)
+    target = Environment.model_validate(environment("production", row("2.0.0")))
+    assert "uninstalling" in retreat(Action.REMOVE).describe(target, running)
 
 
 def consequences(objects, *, keeps_values=False, **options):

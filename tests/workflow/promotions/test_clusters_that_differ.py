@@ -6,7 +6,7 @@ from lockflight.api.auditrecord import AuditAction
 from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.history.test_migrations import deploy
 from tests.workflow.played_once import played_once
-from tests.workflow.promotions.test_left_by_a_failure import APP, TARGET, say
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, say
 from tests.workflow.promotions.test_stops_while_applying import STOPS, stop_during
 from tests.workflow.promotions.test_waves import approved, regions, versions
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -110,3 +110,9 @@ async def test_nobody_is_told_to_roll_back_a_migration_that_one_cluster_has(fake
     await fake.advance(hours=2)
     said = await fake.succeeded_message(promotion)
     assert said.endswith("promote payments-1.1.0 --env production; it is irreversible, so there is no way back")
+
+
+async def test_a_rollback_that_uninstalls_asks_about_every_cluster(fake: FakeWorld) -> None:
+    await first_release(fake)
+    assert f"by uninstalling payments-1.0.0 from eu/{TARGET}, us/{TARGET}?" in await say(fake, ROLLBACK)
+    assert versions(fake) == {}

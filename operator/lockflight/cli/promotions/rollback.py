@@ -149,7 +149,7 @@ def rollback(
     retreat = with_values(retreat, given)
     request = replace(_request(retreat.action, retreat.release, target, given), **values_asked_for(given))
     origin = "" if running.shown_release == retreat.release.metadata.name else f" from {running.shown_release}"
-    question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(running)}?"
+    question = f"Roll {running.application} in {environment} back{origin} {retreat.describe(target, running)}?"
     if request.removes:
         note(f"the rollback plan of change {retreat.change} is to uninstall {running.shown_release}; its data stays")
     waiting = waiting_rollback(app, target, retreat.release, retreat.action)

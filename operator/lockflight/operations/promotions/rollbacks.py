@@ -92,11 +92,12 @@ class Retreat:
             values_change=self.values_change,
         )
 
-    def describe(self, running: TargetStatus) -> str:
+    def describe(self, target: Environment, running: TargetStatus) -> str:
         """What follows "roll back", such as "to payments-1.0.0"."""
         name = self.release.metadata.name
         if self.action is Action.REMOVE:
-            return f"by uninstalling {name} from {running.namespace}"
+            others = (row.namespace for row in target.targets_of(running.application) if not target.has_moved(row))
+            return f"by uninstalling {name} from {', '.join(sorted({running.namespace, *others}))}"
         return f"to the earlier values of {name}" if self.restores_values else f"to {name}"
 
 

@@ -304,7 +304,8 @@ def _rollback(
         waits = f"; it waits for the approval of change {name}" if needs_change else ""
         return f"promotion {promotion['metadata']['name']} {result}{waits}"
 
-    text = f"roll {environment} back {retreat.describe(running)}" + (f", under change {change}" if change else "")
+    text = f"roll {environment} back {retreat.describe(target, running)}"
+    text += f", under change {change}" if change else ""
     topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
     consequences = consequences_in(app, member.objects, retreat.order(target), member.view.zone)
 
