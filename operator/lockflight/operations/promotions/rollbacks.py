@@ -138,7 +138,7 @@ def choose_retreat(
         is_only_way = is_emergency and not earlier_releases(app, target, running)
         if cover is not None or is_only_way:
             return Retreat(action=Action.REMOVE, release=get(app, Release, running.release), change=cover)
-    last = history.last_change()
+    last = history.promotions.by_uid.get(_last_deployment_uid(history, running))
     has_new_values = last is not None and changed_only_values(last, history.promotions)
     values_change = cover if has_new_values and (to is None or to.metadata.name == running.release) else None
     if values_change is not None and not is_emergency:

@@ -1,0 +1,54 @@
+"""The release that runs is deployed again, with other values or by another deployer, and that or its rollback fails."""
+
+import pytest
+
+from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, first_release, say
+from tests.workflow.promotions.test_stops_while_applying import deploy
+from tests.workflow.world import FakeWorld
+
+RELEASE = "payments-1.1.0"
+
+
+@played_once
+async def second_release(world: FakeWorld) -> None:
+    await first_release(world)
+    await deploy(world, "1.1.0", ("app",), "HelmRollback")
+
+
+async def again(world: FakeWorld, strategy: str, **environment) -> str:
+    await world.edit("Environment", "production", **environment)
+    await world.change("chg-again", RELEASE, strategy)
+    await world.promote(RELEASE, "production", name="again")
+    await world.settle()
+    await world.approve("chg-again")
+    await world.advance(minutes=1)
+    return await world.phase("again")
+
+
+async def new_values(world: FakeWorld) -> None:
+    await second_release(world)
+    assert await again(world, "HelmRollback", values={"logLevel": "debug"}) == "Succeeded"
+
+
+async def failed_values(world: FakeWorld) -> None:
+    await second_release(world)
+    world.helm.fail(APP, at="wait")
+    assert await again(world, "Manual", values={"logLevel": "debug"}) == "Failed"
+
+
+def live(world: FakeWorld) -> tuple[str, str | None]:
+    deployed = world.helm.deployed(TARGET, APP)
+    assert deployed is world.helm.history(TARGET, APP)[-1]
+    return deployed.revision.version, deployed.values.get("logLevel")
+
+
+@pytest.mark.parametrize("change", [new_values, failed_values])
+async def test_a_failed_rollback_of_values_can_be_ordered_again(fake: FakeWorld, change) -> None:
+    await change(fake)
+    fake.helm.fail(APP, at="hook")
+    await say(fake, ROLLBACK)
+    assert await fake.phase(f"{RELEASE}-production-rollback") == "Failed"
+    await fake.advance(minutes=1)
+    assert f"to the earlier values of {RELEASE}?" in await say(fake, ROLLBACK)
+    assert live(fake) == ("1.1.0", None)
