@@ -209,9 +209,9 @@ PART = {
         "nor is a rollback": ([*FIRST, edited(UNDER_BULK, spec=ROLLBACK)], NO_BULK, NOWHERE),
         "new values are restored": (NEW_VALUES, {}, "values 2.0.0 under chg"),
         "also if the running release is named": (NEW_VALUES, {"to": "2.0.0"}, "values 2.0.0 under chg"),
-        "not if another one is": (NEW_VALUES, {"to": "1.0.0"}, BACK),
+        "not if another one is": (NEW_VALUES, {"to": "1.0.0"}, UNCOVERED),
         "not once their change is closed": ([*NEW_VALUES, used(phase="Closed")], {}, UNCOVERED),
-        "not in an emergency": (NEW_VALUES, URGENT, BACK),
+        "not in an emergency": (NEW_VALUES, URGENT, UNCOVERED),
         "not across an irreversible release": (
             [*SECOND, irreversible(FIRST[1])],
             {},

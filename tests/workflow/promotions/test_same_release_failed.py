@@ -52,3 +52,13 @@ async def test_a_failed_rollback_of_values_can_be_ordered_again(fake: FakeWorld,
     await fake.advance(minutes=1)
     assert f"to the earlier values of {RELEASE}?" in await say(fake, ROLLBACK)
     assert live(fake) == ("1.1.0", None)
+
+
+@pytest.mark.parametrize("change", [new_values, failed_values])
+async def test_going_back_beyond_new_values_raises_a_change(fake: FakeWorld, change) -> None:
+    await change(fake)
+    said = await say(fake, f"{ROLLBACK} --to payments-1.0.0 --assessment Tested")
+    assert "waiting for change payments-1.0.0-production-back" in said
+    await fake.approve("payments-1.0.0-production-back")
+    await fake.advance(minutes=1)
+    assert live(fake) == ("1.0.0", None)

@@ -334,7 +334,13 @@ def covering_change(app: Session, target: Environment, running: TargetStatus, re
     before = next(iter(earlier_releases(app, target, running)), None)
     if before is None or before.metadata.name != release.metadata.name:
         return None
-    name, change = _last_change(app, _history(app, target, running), running)
+    history = _history(app, target, running)
+    name, change = _last_change(app, history, running)
+    uids = [use.promotion_uid for use in change.status.used_by] if change else [_last_deployment_uid(history, running)]
+    first = next(filter(None, map(history.promotions.by_uid.get, uids)), None)
+    if release.metadata.name != running.release == release_before(history, first):
+        # The change has found that release running, such as to give it new values, and covers no earlier one.
+        return None
     return name if change is None or (_still_covers(app, change) and not plans_uninstall(change)) else None
 
 
