@@ -5,9 +5,11 @@ import pytest
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, first_release, say
 from tests.workflow.promotions.test_stops_while_applying import deploy
+from tests.workflow.targets.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.world import FakeWorld
 
 RELEASE = "payments-1.1.0"
+EMERGENCY = "emergency rollback --env production --incident INC-1 --name inc"
 
 
 @played_once
@@ -62,3 +64,37 @@ async def test_going_back_beyond_new_values_raises_a_change(fake: FakeWorld, cha
     await fake.approve("payments-1.0.0-production-back")
     await fake.advance(minutes=1)
     assert live(fake) == ("1.0.0", None)
+
+
+async def test_an_emergency_after_failed_values_keeps_the_release(fake: FakeWorld) -> None:
+    await failed_values(fake)
+    await say(fake, EMERGENCY)
+    await fake.approve("inc", "erin", role="ecab")
+    await fake.advance(minutes=1)
+    assert live(fake) == ("1.1.0", None)
+
+
+async def test_an_emergency_leaves_a_release_that_has_failed_again_as_it_was(fake: FakeWorld) -> None:
+    await second_release(fake)
+    fake.helm.upgrade_by_hand(TARGET, APP)
+    fake.helm.fail(APP, at="wait")
+    assert await again(fake, "Manual") == "Failed"
+    await say(fake, EMERGENCY)
+    assert (await fake.raw("ChangeRequest", "inc"))["spec"]["releaseRef"]["name"] == "payments-1.0.0"
+
+
+async def test_the_change_of_a_failed_switch_covers_the_return_to_helm() -> None:
+    world = ToolWorld()
+    await second_release(world)
+    world.tools._sync = lambda _, application: (
+        application
+        | {
+            "operation": None,
+            "status": {
+                "operationState": {"operation": application["operation"], "phase": "Failed", "message": "denied"}
+            },
+        }
+    )
+    assert await again(world, "Manual", deployer=ARGO_CD) == "Failed"
+    assert f"back to {RELEASE}?" in await say(world, ROLLBACK)
+    assert (live(world), world.tools.pinned_in(TARGET)) == (("1.1.0", None), False)

@@ -272,7 +272,7 @@ def earlier_releases(app: Session, target: Environment, running: TargetStatus) -
     # Only lower versions beside it are the work of a failed rollback, which must not be taken back to where it began.
     is_going_back = highest_running(running) <= highest and running.running_versions != (running.version,)
     is_half_replaced = (running.components is not None and not is_going_back) or (
-        last is not None and last.spec.action is Action.DEPLOY and last.spec.release_ref.name != running.release
+        last is not None and _has_begun_to_replace(last, running, history)
     )
     others = [each for each in history.verified_releases() if is_half_replaced or each.metadata.name != running.release]
     # Only a release with a higher version needs the costly check of ``way_back``.
@@ -281,6 +281,16 @@ def earlier_releases(app: Session, target: Environment, running: TargetStatus) -
         for release in others
         if version_order(release.spec.version) <= highest or way_back(history, release).higher_than is None
     ]
+
+
+def _has_begun_to_replace(last: Promotion, running: TargetStatus, history: HelmHistory) -> bool:
+    """Whether ``last`` is an incomplete deployment of another release, or of the one that runs in another way."""
+    if last.spec.release_ref.name != running.release:
+        return last.spec.action is Action.DEPLOY
+    if last.spec.action is not Action.DEPLOY or last.status.deployed_at is not None or last.status.plan is None:
+        return False
+    # The digest of a plan covers the deployer, but not the values from Secrets.
+    return last.status.plan.digest != running.plan_digest or changed_only_values(last, history.promotions)
 
 
 def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, release: Release) -> None:
