@@ -447,7 +447,7 @@ def _action(promotion: Promotion) -> str:
 def running_version(target: TargetStatus) -> str:
     """The version that runs in one cluster, or that of each component if a failure has left them mixed."""
     if target.state == PARTLY_REMOVED:
-        return f"{target.version} (partly removed)"
+        return f"{target.shown_version} (partly removed)"
     if target.components:
         return f"mixed [{describe_components(target.components)}]"
     return f"{target.version} (adopted)" if target.adopted else target.version

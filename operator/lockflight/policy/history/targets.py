@@ -76,7 +76,7 @@ class _Fold:
         """The row with what a deployment found running when it had failed, and had backed out if it could."""
         first = failed.left[0]
         deployer = self._by_uid.get(first.promotion_uid)
-        is_shown = row is not None and (row.version, short_digest(row.digest)) == (first.version, first.release_digest)
+        is_shown = row is not None and _belongs_to(row, first)
         is_incomplete = deployer is not None and deployer.deployed_at is None and not is_shown
         if is_mixed(failed.left) or any(each.live_versions for each in failed.left) or is_incomplete:
             return _mixed(row, failed)
@@ -88,7 +88,7 @@ class _Fold:
         ):
             return row
         if row is not None and is_shown and row.state == PARTLY_REMOVED and not self._is_whole(row, failed):
-            return row
+            return row.with_fields(components=None)
         returned = self._row_of(deployer) if deployer else None
         if returned is not None and returned.application != failed.application:
             # What is left ran under its former name.
@@ -136,6 +136,11 @@ def is_mixed(components: Iterable[RunningComponent]) -> bool:
     return len({(each.version, each.release_digest) for each in components}) > 1
 
 
+def _belongs_to(row: TargetStatus, component: RunningComponent) -> bool:
+    """Whether the component is one of the row's release."""
+    return (row.version, short_digest(row.digest)) == (component.version, component.release_digest)
+
+
 def _was_backed_out(deployment: Deployment) -> bool:
     """Whether the deployment was taken back. After an abort, it may have been left in place instead."""
     stays = deployment.phase is Phase.ABORTED and deployment.remediation in (None, "Hold")
@@ -177,7 +182,12 @@ def _after_removal(row: TargetStatus | None, removal: Deployment) -> TargetStatu
     if removal.phase is Phase.SUCCEEDED:
         return None
     has_begun = not removal.hands_over and any(each.state != "Pending" for each in promotion.status.components)
-    return row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None) if has_begun else row
+    if not has_begun:
+        return row
+    removed = {each.helm_release for each in promotion.status.components if each.state == "Removed"}
+    left = tuple(each for each in row.components or () if each.helm_release not in removed)
+    has_other = any(each.live_versions or not _belongs_to(row, each) for each in left)
+    return row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=left if has_other else None)
 
 
 def _outlasts_its_removal(row: TargetStatus, deployments: Iterable[Deployment]) -> bool:

@@ -1,0 +1,44 @@
+"""A move, a rename, a removal, or a group stops halfway. The records say what runs, and the ways out work."""
+
+from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, say
+from tests.workflow.world import FakeWorld
+
+NEW = "live-production"
+
+
+async def remove(world: FakeWorld, what: str, change: str) -> None:
+    """Order a removal, and approve its change."""
+    await say(world, f"remove {what} --env production --reason Unused --assessment Small --yes")
+    await world.approve(change)
+    await world.advance(minutes=1)
+
+
+def versions_in(world: FakeWorld, namespace: str) -> dict[str, str]:
+    found = {name: world.helm.deployed(namespace, f"payments-{name}") for name in BOTH}
+    return {name: each.revision.version for name, each in found.items() if each}
+
+
+@played_once
+async def mixed_and_half_removed(world: FakeWorld) -> None:
+    await half_deployed(world)
+    world.helm.fail(APP, at="hook")
+    await remove(world, "payments", "payments-1.0.0-production-remove")
+    assert versions_in(world, TARGET) == {"app": "1.1.0"}
+
+
+async def test_a_removal_that_stops_in_a_mixed_target_names_what_is_left_and_can_be_repeated(fake: FakeWorld) -> None:
+    await mixed_and_half_removed(fake)
+    assert (await fake.status("Environment", "production"))["running"] == "payments 1.1.0 (Mixed)"
+    assert "1.1.0 (partly removed)" in await say(fake, "board")
+    await remove(fake, "payments", "payments-1.1.0-production-remove")
+    assert versions_in(fake, TARGET) == {}
+
+
+async def test_a_rollback_that_fails_after_that_removal_names_what_it_has_restored(fake: FakeWorld) -> None:
+    await mixed_and_half_removed(fake)
+    fake.helm.fail("payments-web", at="hook")
+    await say(fake, ROLLBACK)
+    assert versions_in(fake, TARGET) == {"app": "1.0.0"}
+    assert "1.0.0 (partly removed)" in await say(fake, "board")
