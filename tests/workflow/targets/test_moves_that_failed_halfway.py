@@ -42,3 +42,13 @@ async def test_a_rollback_that_fails_after_that_removal_names_what_it_has_restor
     await say(fake, ROLLBACK)
     assert versions_in(fake, TARGET) == {"app": "1.0.0"}
     assert "1.0.0 (partly removed)" in await say(fake, "board")
+
+
+async def test_a_component_whose_last_hook_fails_counts_as_removed(fake: FakeWorld) -> None:
+    await half_deployed(fake)
+    fake.helm.fail("payments-web", "post-delete hooks failed", at="wait")
+    await remove(fake, "payments", "payments-1.0.0-production-remove")
+    told = await fake.succeeded_message("payments-1.0.0-production-remove")
+    assert "removed: payments-web; left: payments-app" in told
+    await remove(fake, "payments", "payments-1.1.0-production-remove")
+    assert versions_in(fake, TARGET) == {}

@@ -93,7 +93,8 @@ async def _finish_removal(run: Run, failure: Failure | None, *, is_intact: bool 
         phase, message = Phase.SUCCEEDED, "; ".join((f"removed from {places}: {', '.join(removed)}", *notes))
     else:
         phase = Phase.ABORTED if failure.aborted else Phase.FAILED
-        parts = [failure.message, f"removed: {', '.join(removed) or 'nothing'}", f"left: {', '.join(remaining)}"]
+        gone, left = (", ".join(names) or "nothing" for names in (removed, remaining))
+        parts = [failure.message, f"removed: {gone}", f"left: {left}"]
         if hands_over:
             parts = [failure.message, "nothing was deleted, and it is still managed here"]
         if clusters := describe_waves(run.promotion, end_waves(run.status.waves, taken_back=False)):
@@ -169,6 +170,7 @@ async def _remove_component(run: Run, row: ComponentStatus, planned: RemovedStat
     with suppress(RefusedError):
         run.revisions = await run.history()
         if not revisions_in_effect(run.revisions, name):
+            run.note(row.name, _REMOVED, revision=0, message=result.message)
             # After a failed post-delete hook, Helm has no record from which a second attempt could know them.
             left = describe_remains(run, (*remains.staying, *map(ref_of_hook, remains.hooks)))
         elif _is_intact(run, name):
