@@ -1,8 +1,9 @@
 """A move, a rename, a removal, or a group stops halfway. The records say what runs, and the ways out work."""
 
 from tests.workflow.played_once import played_once
-from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed
+from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed, two_components
 from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, say
+from tests.workflow.promotions.test_stops_while_applying import deploy
 from tests.workflow.world import FakeWorld
 
 NEW = "live-production"
@@ -52,3 +53,22 @@ async def test_a_component_whose_last_hook_fails_counts_as_removed(fake: FakeWor
     assert "removed: payments-web; left: payments-app" in told
     await remove(fake, "payments", "payments-1.1.0-production-remove")
     assert versions_in(fake, TARGET) == {}
+
+
+async def test_a_move_is_not_undone_by_uninstalling_once_the_old_copy_is_partly_removed(fake: FakeWorld) -> None:
+    await two_components(fake)
+    await fake.create_target_namespace("production", "Production", "live")
+    await fake.edit("Environment", "production", target={"namespace": NEW})
+    await deploy(fake, "1.1.0", BOTH, "Uninstall")
+    fake.helm.fail(APP, at="hook")
+    await remove(fake, f"payments --left-in {TARGET}", "payments-1.0.0-production-remove")
+    assert versions_in(fake, TARGET) == {"app": "1.0.0"}
+
+    under = {"action": "Remove", "changeRequestRef": {"name": "chg-1.1.0"}}
+    await fake.promote("payments-1.1.0", "production", name="uninstall", **under)
+    await fake.advance(minutes=1)
+    assert versions_in(fake, NEW) == dict.fromkeys(BOTH, "1.1.0")
+    await say(fake, f"{ROLLBACK} --assessment Small")
+    await fake.approve("payments-1.0.0-production-back")
+    await fake.advance(minutes=1)
+    assert versions_in(fake, NEW) == dict.fromkeys(BOTH, "1.0.0")

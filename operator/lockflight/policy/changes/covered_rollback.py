@@ -32,7 +32,7 @@ from lockflight.policy.plans.model import HelmStatus, PlanProblem, Revision
 from lockflight.policy.promotions.analysis.watch import is_inconclusive
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, TargetPromotions, with_observed
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.promotions.progress import failed_watch, is_backed_out, start_order
+from lockflight.policy.promotions.progress import PARTLY_REMOVED, failed_watch, is_backed_out, start_order
 from lockflight.policy.promotions.urgency import terms_of_promotion
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.places import copies_of
@@ -256,11 +256,11 @@ def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> s
 
 
 def has_replaced_for_good(history: HelmHistory, environment: Environment, deployed: Collection[str]) -> bool:
-    """Whether the deployments with these UIDs replaced a release that is not installed anywhere, even as a copy."""
+    """Whether the deployments with these UIDs replaced a release that is not whole anywhere, even as a copy."""
     first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=start_order, default=None)
     if first is None or release_before(history, first) is None:
         return False
-    return not copies_of(environment, first.application)
+    return all(each.state == PARTLY_REMOVED for each in copies_of(environment, first.application))
 
 
 def _is_deploying(s: PartialInput, deployed: Collection[str]) -> bool:
