@@ -2,8 +2,9 @@
 
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed, two_components
-from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, say
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, bring, say
 from tests.workflow.promotions.test_stops_while_applying import deploy
+from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
 
 NEW = "live-production"
@@ -27,6 +28,17 @@ async def mixed_and_half_removed(world: FakeWorld) -> None:
     world.helm.fail(APP, at="hook")
     await remove(world, "payments", "payments-1.0.0-production-remove")
     assert versions_in(world, TARGET) == {"app": "1.1.0"}
+
+
+@played_once
+async def half_renamed(world: FakeWorld) -> None:
+    await two_components(world)
+    await world.edit("Environment", "production", target={"namespace": TARGET})
+    await remove(world, "payments --keep-running", "payments-1.0.0-production-remove")
+    parts = [{"name": each, "chart": world.chart(), "releaseName": f"payments-{each}"} for each in BOTH]
+    world.helm.fail("payments-web", at="hook")
+    await bring(world, await world.release("1.1.0", name="shop-1.1.0", application="shop", components=parts), "Manual")
+    assert versions_in(world, TARGET) == {"app": "1.1.0", "web": "1.0.0"}
 
 
 async def test_a_removal_that_stops_in_a_mixed_target_names_what_is_left_and_can_be_repeated(fake: FakeWorld) -> None:
@@ -72,3 +84,27 @@ async def test_a_move_is_not_undone_by_uninstalling_once_the_old_copy_is_partly_
     await fake.approve("payments-1.0.0-production-back")
     await fake.advance(minutes=1)
     assert versions_in(fake, NEW) == dict.fromkeys(BOTH, "1.0.0")
+
+
+async def test_what_a_failed_rename_has_taken_over_can_be_removed(fake: FakeWorld) -> None:
+    await half_renamed(fake)
+    refusal = await run_as(fake, "jo", ROLLBACK.replace("payments", "shop").split(), fake.stack)
+    assert "remove shop --env production" in " ".join(refusal.output.split())
+    await remove(fake, "shop", "shop-1.1.0-production-remove")
+    assert versions_in(fake, TARGET) == {}
+
+
+async def test_a_failed_rename_can_be_handed_back_to_the_old_name(fake: FakeWorld) -> None:
+    await half_renamed(fake)
+    await remove(fake, "shop --keep-running", "shop-1.1.0-production-remove")
+    await deploy(fake, "1.2.0", BOTH, "Manual")
+    assert versions_in(fake, TARGET) == dict.fromkeys(BOTH, "1.2.0")
+    assert (await fake.status("Environment", "production"))["running"] == "payments-1.2.0"
+
+
+async def test_the_change_of_a_failed_rename_covers_no_uninstall(fake: FakeWorld) -> None:
+    await half_renamed(fake)
+    under = {"action": "Remove", "changeRequestRef": {"name": "chg-shop-1.1.0"}}
+    await fake.promote("shop-1.1.0", "production", name="uninstall", **under)
+    await fake.advance(minutes=1)
+    assert versions_in(fake, TARGET) == {"app": "1.1.0", "web": "1.0.0"}

@@ -267,7 +267,9 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
     if inputs.adopts and former:
         message = f"it has run in {name} as {former[0]}, so it cannot get a starting point"
         return denied(reasons.NO_LONGER_MANAGED, message, _new_version(inputs))
-    given_away = former if inputs.rollback or inputs.removal else ()
+    # A rename is only complete once it is verified, but what it has deployed until then can be removed.
+    removes_former = inputs.removal and not inputs.environment.targets_of(application)
+    given_away = former if inputs.rollback or removes_former else ()
     if (handover := handed_over_at(inputs)) is not None and not may_take_back(inputs, handover):
         given_away = (application,)
     if not given_away:
