@@ -2,7 +2,7 @@
 
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed, two_components
-from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, bring, say
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, bring, first_release, say
 from tests.workflow.promotions.test_stops_while_applying import deploy
 from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
@@ -108,3 +108,12 @@ async def test_the_change_of_a_failed_rename_covers_no_uninstall(fake: FakeWorld
     await fake.promote("shop-1.1.0", "production", name="uninstall", **under)
     await fake.advance(minutes=1)
     assert versions_in(fake, TARGET) == {"app": "1.1.0", "web": "1.0.0"}
+
+
+async def test_a_rollback_says_that_an_added_component_could_not_be_uninstalled(fake: FakeWorld) -> None:
+    await first_release(fake)
+    await deploy(fake, "1.1.0", BOTH, "HelmRollback")
+    fake.helm.fail("payments-web", at="hook")
+    await say(fake, ROLLBACK)
+    assert versions_in(fake, TARGET) == {"app": "1.0.0", "web": "1.1.0"}
+    assert "could not uninstall payments-web" in await fake.succeeded_message("payments-1.0.0-production-rollback")

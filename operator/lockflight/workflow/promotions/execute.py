@@ -670,7 +670,7 @@ def _obsolete(s: PartialInput, release: Release) -> tuple[str, ...]:
 
 
 async def _remove_what_is_gone(run: Run, s: PartialInput, release: Release) -> str:
-    """Delete the components and the data that this release no longer has, once it is verified. Returns what is kept."""
+    """Delete the components and the data that this release no longer has, once it is verified. Says what is left."""
     may_delete, problems = allowed_deletions(release, run.promotion.spec.action), []
     kept: list[str] = []
     for name in _obsolete(s, release):
@@ -688,4 +688,4 @@ async def _remove_what_is_gone(run: Run, s: PartialInput, release: Release) -> s
         problems.append(run.shown(f"could not delete what is no longer part of the release: {error}"))
     for message in problems:
         run.deps.events.emit(run.promotion, Severity.WARNING, reasons.REMOVAL_FAILED, message)
-    return describe_kept(kept)
+    return "; ".join(filter(None, (*problems, describe_kept(kept))))
