@@ -1,9 +1,15 @@
 """A move, a rename, a removal, or a group stops halfway. The records say what runs, and the ways out work."""
 
+from datetime import timedelta
+
+import pytest
+
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_failed_halfway import BOTH, half_deployed, two_components
-from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, bring, first_release, say
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, SCALED, TARGET, bring, first_release, say
 from tests.workflow.promotions.test_stops_while_applying import deploy
+from tests.workflow.releases.test_requires import ledger
+from tests.workflow.targets.test_drift import DETECT, look
 from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
 
@@ -117,3 +123,26 @@ async def test_a_rollback_says_that_an_added_component_could_not_be_uninstalled(
     await say(fake, ROLLBACK)
     assert versions_in(fake, TARGET) == {"app": "1.0.0", "web": "1.1.0"}
     assert "could not uninstall payments-web" in await fake.succeeded_message("payments-1.0.0-production-rollback")
+
+
+@pytest.mark.parametrize("is_uninstalled", [False, True], ids=["rolled back", "uninstalled"])
+async def test_a_companion_that_was_taken_back_by_hand_stops_its_group(fake: FakeWorld, is_uninstalled: bool) -> None:
+    await first_release(fake)
+    await fake.edit("Environment", "production", **DETECT)
+    await bring(fake, await ledger(fake, "1.0.0"))
+    await bring(fake, await ledger(fake, "1.1.0", values=SCALED), "HelmRollback")
+    if is_uninstalled:
+        await fake.helm.uninstall("ledger-production", "ledger-app", timedelta(minutes=1))
+    else:
+        await fake.helm.rollback("ledger-production", "ledger-app", 1, timedelta(minutes=1))
+    await look(fake)
+    waits = await bring(fake, await fake.release("1.1.0"), "HelmRollback", together=["ledger-1.1.0"])
+    assert await fake.gate(waits, "Requires") == "CompanionFailed"
+    assert await fake.running("production") == {"app": "1.0.0"}
+
+    await fake.change("again", "ledger-1.1.0", "Manual")
+    await fake.promote("ledger-1.1.0", "production", name="again", changeRequestRef={"name": "again"})
+    await fake.settle()
+    await fake.approve("again")
+    await fake.advance(minutes=1)
+    assert (await fake.phase("again"), await fake.phase(waits)) == ("Succeeded", "Succeeded")

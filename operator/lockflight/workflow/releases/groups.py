@@ -11,6 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.waves import environment_targets
 from lockflight.policy.releases.fixes.undoing import stands_in_for
@@ -66,10 +67,18 @@ def _with_progress(
     with store.without_tracking():
         releases = {each.metadata.name: each for each in store.list(Release, stack)}
     targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
+    # A companion that somebody has replaced by hand counts as taken back.
+    in_place = [
+        row.with_fields(verified_at=None)
+        if row.application != application and is_replaced_by_hand(environment, row.promotion_uid)
+        else row
+        for row in targets
+        if row.application in named
+    ]
     stands_in = partial(stands_in_for, environment=name)
     found = {
         each: find_companion(
-            release, releases, promotions[each], [row for row in targets if row.application == each], stands_in
+            release, releases, promotions[each], [row for row in in_place if row.application == each], stands_in
         )
         for each, release in sorted(named.items())
     }
