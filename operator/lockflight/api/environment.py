@@ -756,8 +756,8 @@ class TargetStatus(Schema):
     )
     components: RunningComponents | None = Field(
         None,
-        description="In state Mixed, after a failure: what runs of each component. The other fields then describe the "
-        "last complete deployment.",
+        description="In state Mixed or PartlyRemoved, after a failure: what runs of each component. The other fields "
+        "then describe the last complete deployment.",
     )
     adopted: bool | None = Field(None, description="true: the release was adopted as it ran, and not tested.")
 

@@ -234,3 +234,19 @@ async def test_the_rollback_of_its_train_takes_it_back(tmp_path) -> None:
     await fleet.advance(minutes=10)
     assert fleet.helm.deployed("shop-web-production", "web-app").revision.version == "1.0.0"
     assert "web-1.0.0" in fleet.cluster.raw("Environment", "shop", "production")["status"]["running"]
+
+
+@pytest.mark.parametrize("command", ["remove payments --assessment None", "emergency remove payments --incident INC-1"])
+async def test_a_first_installation_that_helm_did_not_complete_can_be_removed(fake: FakeWorld, command: str) -> None:
+    control = PRODUCTION["changeControl"] | {"emergency": RULE}
+    await fake.environment("production", PRODUCTION | {"changeControl": control})
+    fake.helm.fail(APP, at="wait")
+    assert await fake.phase(await bring(fake, await fake.release("1.0.0"), "Manual")) == "Failed"
+    assert fake.helm.history(TARGET, APP)
+    await say(fake, f"{command} --env production --reason Broken")
+    (change,) = (each for each in await fake.objects() if each.kind == "ChangeRequest" and each.spec.removes)
+    await fake.approve(change.metadata.name, "erin", role="ecab" if change.is_emergency else "cab")
+    await fake.advance(minutes=1)
+    assert not fake.helm.history(TARGET, APP)
+    again = await run_as(fake, "jo", ["remove", "payments", "--env", "production"], fake.stack)
+    assert "payments does not run in production" in again.output

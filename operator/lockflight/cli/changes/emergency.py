@@ -60,6 +60,7 @@ from lockflight.operations.promotions.rollbacks import (
     choose_retreat,
     expected_reversals,
     plan_to_undo,
+    release_to_remove,
     runs_there,
 )
 from lockflight.policy.changes.account.consequences import Order
@@ -168,7 +169,7 @@ def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, gi
 def remove(app: App, *, application: str, environment: str, **given: Any) -> None:
     """Uninstall an application from an environment. What holds data stays."""
     target = get(app, Environment, environment)
-    release = get(app, Release, runs_there(app, target, application).running_releases[0])
+    release, _ = release_to_remove(app, target, application)
     _take_back(app, Order(action=Action.REMOVE, release=release, environment=environment), target, given)
 
 

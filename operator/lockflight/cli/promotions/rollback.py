@@ -26,8 +26,8 @@ from lockflight.operations.promotions.rollbacks import (
     Retreat,
     RollbackRequest,
     choose_retreat,
-    copy_in,
     ensure_change,
+    release_to_remove,
     release_to_return_to,
     runs_there,
     with_current_values,
@@ -183,10 +183,10 @@ def remove(app: App, *, application: str, environment: str, change: str | None, 
     """
     options, target = _removal_options(given), get(app, Environment, environment)
     left_in = options.left_in if options else None
-    row = copy_in(target, application, left_in) if left_in else runs_there(app, target, application)
-    request = _request(Action.REMOVE, get(app, Release, row.running_releases[0]), target, given)
+    release, what = release_to_remove(app, target, application, left_in)
+    request = _request(Action.REMOVE, release, target, given)
     order = Order(action=Action.REMOVE, release=request.release, environment=environment, removal=options)
-    if agrees(app, order, f"{removal_verb(options).capitalize()} {row.shown_release} in {environment}?", yes=yes):
+    if agrees(app, order, f"{removal_verb(options).capitalize()} {what} in {environment}?", yes=yes):
         _create_promotion(app, replace(request, removal=options), change)
 
 

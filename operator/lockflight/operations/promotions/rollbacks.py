@@ -39,6 +39,12 @@ from lockflight.policy.promotions.waves import environment_targets
 from lockflight.policy.releases.versions import highest_running, version_order
 from lockflight.policy.targets.places import copies_of
 
+_STOPPED = (Phase.FAILED, Phase.ABORTED)
+
+
+class NothingRunsError(CliError):
+    """The environment lists nothing of the application."""
+
 
 @dataclass(frozen=True, slots=True)
 class RollbackRequest:
@@ -201,9 +207,27 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     applications = ", ".join([*known, *(f"perhaps {each.application}" for each in unknown)]) or "nothing"
     if application:
         msg = f"{application} does not run in {name}, where {applications} runs"
-    else:
-        msg = f"in {name} runs {applications}: choose the application with --application, or the release with --to"
+        raise NothingRunsError(msg)
+    msg = f"in {name} runs {applications}: choose the application with --application, or the release with --to"
     raise CliError(msg)
+
+
+def release_to_remove(
+    app: Session, target: Environment, application: str, left_in: str | None = None
+) -> tuple[Release, str]:
+    """The release that a removal names, and what people are told is removed. Raises CliError if there is none.
+
+    The Environment does not list a first installation that Helm never completed, but its objects may have stayed.
+    """
+    try:
+        row = copy_in(target, application, left_in) if left_in else runs_there(app, target, application)
+    except NothingRunsError:
+        last = history_of(app, target, application).last_change()
+        if last is None or last.status.deployed_at is not None or last.status.phase not in _STOPPED:
+            raise
+        name = last.spec.release_ref.name
+        return get(app, Release, name), f"what is left of {name}"
+    return get(app, Release, row.running_releases[0]), row.shown_release
 
 
 def copy_in(target: Environment, application: str, namespace: str) -> TargetStatus:
