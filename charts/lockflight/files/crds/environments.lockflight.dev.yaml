@@ -3846,9 +3846,9 @@ spec:
                       maxLength: 253
                       type: string
                     components:
-                      description: 'In state Mixed, after a failure: what runs of
-                        each component. The other fields then describe the last complete
-                        deployment.'
+                      description: 'In state Mixed or PartlyRemoved, after a failure:
+                        what runs of each component. The other fields then describe
+                        the last complete deployment.'
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
@@ -4396,9 +4396,9 @@ spec:
                       maxLength: 253
                       type: string
                     components:
-                      description: 'In state Mixed, after a failure: what runs of
-                        each component. The other fields then describe the last complete
-                        deployment.'
+                      description: 'In state Mixed or PartlyRemoved, after a failure:
+                        what runs of each component. The other fields then describe
+                        the last complete deployment.'
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
