@@ -124,5 +124,5 @@ TOLD_IN_STORIES = ("lockflight.policy.steps", "lockflight.policy.changes.account
 
 def files() -> list[Path]:
     """The files that ``MODULES`` names."""
-    paths = (path for pattern in MODULES for path in sorted(SOURCE.glob(pattern)))
+    paths = dict.fromkeys(path for pattern in MODULES for path in sorted(SOURCE.glob(pattern)))
     return [path for path in paths if path.relative_to(SOURCE).as_posix() not in ONLY_ADVICE]
