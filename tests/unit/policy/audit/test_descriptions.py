@@ -97,3 +97,7 @@ def test_decisions_and_plans_are_new_states_but_messages_are_not():
 )
 def test_drafts_and_lost_plans_are_not_recorded_by_themselves(phase, last_plan, expected):
     assert is_worth_describing(with_status(phase=phase, plan_digest=None, last_plan_digest=last_plan)) is expected
+
+
+def test_a_record_has_no_empty_facts():
+    assert list(description_entry(CHANGE, None).facts) == ["changeRequest"]

@@ -15,6 +15,7 @@ from lockflight.api.failures import MAX_EARLIER_FAILURES, EarlierEvents, Evidenc
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Phase, SignOff
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion
+from lockflight.policy.approvals.pauses import with_inherited_pauses
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes import adverse_events as adverse
 from lockflight.policy.changes.account.outcome import untold_setbacks
@@ -372,3 +373,20 @@ def test_a_lasting_proof_has_the_times_and_images_on_record_but_no_sign_off(star
 def test_the_subjects_of_lasting_records_keep_the_names_under_which_they_are_stored():
     assert lasting_record.digest_subject(release()).uid == "910365586a0fa1950776eca6a86d23d5"
     assert lasting_record.rejection_subject(release(), "production").uid == "907b1d1e052dcda22e3a97ced3a9a5fd"
+
+
+@pytest.mark.parametrize(
+    ("given", "inherits"),
+    [
+        ({}, False),
+        ({"to": "uat"}, True),
+        ({"changeRequestRef": {"name": "chg-1042"}}, False),
+        ({"changeRequestRef": {"name": "other"}}, True),
+        ({"phase": Phase.SUCCEEDED}, True),
+        ({"action": "Deploy"}, True),
+    ],
+)
+def test_a_change_inherits_the_hold_of_another_unless_a_rollback_is_open_under_it(given, inherits):
+    events = list(adverse.events_in_objects(release(), [change("held", hold=STOP)], [], [], TIERS))
+    found = with_inherited_pauses(change(), {STACK: events}, [promotion(**{"action": "Rollback", **given})])
+    assert [each.change for each in found.status.inherited_pauses or ()] == ["held"] * inherits

@@ -318,3 +318,11 @@ def test_nobody_is_asked_to_confirm_a_condition_before_the_rollback_plan_is_corr
     assert (before.reason, [each.who for each in before.steps]) == (reasons.CONDITION_UNMET, ["requester"])
     assert before.message.endswith(f"cannot be confirmed yet: {impossible.message}")
     assert "confirm chg-1042 --role cab" in after.with_command
+
+
+@pytest.mark.parametrize(
+    ("given", "strategy"), [({}, "HelmRollback"), ({"revisions": ()}, "Uninstall"), ({"plan": UNKNOWN}, "")]
+)
+def test_the_command_for_another_change_names_the_rollback_strategy_if_the_target_was_read(given, strategy):
+    (step,) = verdict_on(change(cancel=STOP), **given).steps
+    assert step.command.partition(" --strategy ")[2] == strategy

@@ -574,3 +574,24 @@ def test_only_the_rules_of_a_production_let_an_emergency_skip_earlier_sign_offs(
     stages = stack(signing, environment(name, tier, changeControl=lenient().spec.change_control))
     found = earlier_sign_offs({each.metadata.name: merge_baseline(each, None, stages) for each in stages})
     assert [each.entered.name for each in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_skipped"),
+    [
+        (reasons.EVIDENCE_MISSING, True),
+        (reasons.EVIDENCE_UNSIGNED, True),
+        ("EvidenceUnverified", True),
+        (reasons.REVIEW_MISSING, True),
+        (reasons.REVIEWS_NOT_READ, True),
+        (reasons.STARTING_COMMIT_MISSING, True),
+        (reasons.SCAN_MISSING, True),
+        (reasons.SCAN_OUTDATED, True),
+        (reasons.EVIDENCE_FAILED, False),
+        (reasons.FINDINGS_NOT_WAIVED, False),
+        ("HistoryDiverged", False),
+    ],
+)
+def test_an_emergency_skips_evidence_that_is_missing_but_none_that_speaks_against_the_release(reason, is_skipped):
+    s = world(environment=lenient(bypass=["Evidence"], orderDownTo=None), changes=(emergency(),))
+    assert skips(s, GATES[reasons.EVIDENCE], waiting(reason, "")) is is_skipped

@@ -278,3 +278,21 @@ def test_a_hotfix_needs_the_approvals_of_the_calendars_that_have_rules_for_it():
     assert (
         hotfix_approvals(change(hotfix={"defect": "PAY-1"}), [None, calendar(), RULES]) == RULES.spec.hotfix.approvals
     )
+
+
+@pytest.mark.parametrize(
+    ("running", "limit", "kept"),
+    [
+        ("5.0.0", 9, ("1.0.0", "4.0.0")),
+        ("0.1.0", 9, ("1.0.0", "2.0.0", "3.0.0", "4.0.0")),
+        ("0.1.0", 2, ("1.0.0", "4.0.0")),
+    ],
+)
+def test_an_authors_first_and_last_version_stand_for_those_that_run_or_do_not_fit(monkeypatch, running, limit, kept):
+    monkeypatch.setattr("lockflight.policy.approvals.coverage.MAX_VERSIONS", limit)
+    by_ann = (release(f"{major}.0.0", passed=(), creator=None, source={"authors": ["ann"]}) for major in range(1, 5))
+    own = made(running)
+    found = contributions_to_keep(
+        own, by_name(own, *by_ann), runs=True, is_in_production=True, is_furthest=True, deciding=()
+    )
+    assert found == (Contribution(name="ann", versions=kept),)

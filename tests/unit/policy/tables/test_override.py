@@ -300,3 +300,17 @@ def test_gate_freeze_has_no_time_to_open_during_a_freeze_without_an_end():
 def test_the_authorization_has_all_freezes_until_it_is_stored(reason):
     s = world(freezes=tuple(freeze(f"freeze-{number}", **SPARES) for number in range(65)))
     assert len(authorization(s, [NamedVerdict(reasons.FREEZE, passed(reason=reason))], NOW).freezes) == 65
+
+
+@pytest.mark.parametrize(
+    ("uses", "is_advised"),
+    [
+        ((use("old"),), True),
+        ((use("old", finished=True, environment="uat"),), True),
+        ((use("old", finished=True),), False),
+    ],
+)
+def test_an_emergency_is_advised_to_override_a_freeze_unless_it_is_done_in_that_environment(uses, is_advised):
+    s = world(environment=ALL_TYPES, changes=(emergency(used_by=uses),), freezes=(BY_CTO,))
+    (step,) = judge(reasons.FREEZE, s).steps
+    assert ("change override" in (step.command or "")) is is_advised

@@ -40,6 +40,7 @@ from tests.unit.policy.builders import (
     promotion,
     release,
     revision,
+    use,
     world,
 )
 from tests.unit.policy.tables.cases import SECOND, STOP, ago, effective, judge, needs, watch, wave, with_status
@@ -457,3 +458,26 @@ def test_gate_concurrency_assumes_a_healthy_watch_period_only_in_forecasts():
     assert judge(
         reasons.CONCURRENCY, world(promotion=between_clusters(watch("Running")), assumed=Assumption.HEALTHY_SOAK)
     ).open
+
+
+@pytest.mark.parametrize(
+    ("given", "advice"),
+    [
+        (scheduled(1, -1), "extend the schedule"),
+        (scheduled(1, -1) | windows("Normal"), "extend the schedule"),
+        (scheduled(1, -9) | windows("Normal"), "a change window in production"),
+    ],
+)
+def test_a_canary_that_does_not_fit_needs_a_longer_schedule_only_if_that_ends_first(given, advice):
+    verdict = judge(reasons.CHANGE_WINDOW, world(plan=with_canary(3), **given))
+    (step,) = verdict.steps
+    assert verdict.reason == reasons.WINDOW_TOO_SHORT
+    assert advice in step.what
+
+
+@pytest.mark.parametrize(
+    ("uses", "command"), [((), "change edit chg-1042 --schedule-start"), ((use("old"),), "change new")]
+)
+def test_a_change_whose_schedule_has_ended_gets_a_new_one_unless_it_was_used(uses, command):
+    (step,) = judge(reasons.CHANGE_WINDOW, world(**scheduled(1, 0, used_by=uses))).steps
+    assert command in step.command
