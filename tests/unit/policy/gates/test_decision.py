@@ -15,7 +15,7 @@ from lockflight.api.promotion import ComponentStatus, Outcome, Phase, SignOff
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 from lockflight.policy.gates import GATES, evaluate_all
-from lockflight.policy.gates.start_decision import Finish, Start, Wait, decide, remediation, sign_offs
+from lockflight.policy.gates.start_decision import Finish, Start, Wait, decide, remediation, sign_offs, with_spacing
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,
@@ -31,6 +31,7 @@ from tests.unit.policy.builders import (
     release,
     world,
 )
+from tests.unit.policy.tables.cases import with_status
 
 
 def rows(**given: Verdict) -> list[NamedVerdict]:
@@ -232,3 +233,15 @@ def test_sign_offs_are_complete_if_none_is_required() -> None:
     effective = world(environment=FIVE[1]).effective
     assert effective is not None
     assert sign_offs(promotion(to="integration"), effective, release(), EVERYBODY).complete
+
+
+@pytest.mark.parametrize(
+    ("action", "started", "expected"), [("Remove", None, Wait), ("Remove", NOW, Start), ("Deploy", None, Start)]
+)
+def test_only_a_new_removal_waits_until_the_environment_lists_the_last_deployment(
+    action: str, started: datetime | None, expected: type
+) -> None:
+    times = dict.fromkeys(("started", "deployed", "verified", "finished"), NOW - hours(1))
+    deployed = with_status(promotion("deployed", phase=Phase.SUCCEEDED, **times), in_use=True)
+    s = world(promotion=promotion(action=action, started=started), other_promotions=(deployed,))
+    assert isinstance(with_spacing(decide(world(), rows(), NOW), s, NOW), expected)

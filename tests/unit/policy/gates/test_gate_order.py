@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePlan, FieldChange
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import DeploymentRecord
@@ -12,6 +13,7 @@ from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
+    change,
     deployment_record,
     digest,
     environment,
@@ -21,6 +23,7 @@ from tests.unit.policy.builders import (
     verdict,
     world,
 )
+from tests.unit.policy.tables.cases import effective, with_status
 
 OTHER_UAT = environment("client-uat", "UAT")
 
@@ -174,3 +177,14 @@ def test_no_soak_and_rollbacks_do_not_wait() -> None:
     assert verdict(reasons.SOAK, world()).outcome is Outcome.NOT_APPLICABLE
     s = world(environment=DAY, promotion=promotion(action="Rollback"), release=release(passed=()))
     assert verdict(reasons.SOAK, s).outcome is Outcome.NOT_APPLICABLE
+
+
+def test_new_values_go_to_the_earliest_environment_that_lacks_them() -> None:
+    names = ["uat", "system-test", "production"]
+    made = release(passed=[deployment_record(name, deployed_at=NOW - hours(72)) for name in names[:2]])
+    added = FieldChange(object="ConfigMap payments", how="Added")
+    plans = [ChangePlan(environment=name, digest=digest(name), changes=(added,)) for name in names]
+    upstream = {each.metadata.name: effective(each) for each in FIVE[1:4]}
+    s = world(release=made, changes=(with_status(change(environments=names), plans=plans),), upstream=upstream)
+    found = verdict(reasons.ORDER, s)
+    assert (found.reason, [each.environment for each in found.steps]) == (reasons.VALUES_NOT_UPSTREAM, ["system-test"])

@@ -27,14 +27,15 @@ def release(application, version, **requires):
     return parsed.with_fields(metadata=Meta(name=f"{application}-{version}", namespace="payments"))
 
 
-def verdicts(group, running):
+def verdicts(group, running, unverified=()):
     """The reason of each release, if all other gates are open for all of them."""
     promotion = Promotion.model_validate(fakes.promotion("1.0.0", "production"))
     found = {}
     for own in group:
         waits = Companion(release=own, promotion=promotion, progress=ProgressInGroup.WAITING, checked_gates=OPEN)
         others = tuple(replace(waits, release=each) for each in group if each is not own)
-        companions = Companions(others=others, running={each.spec.application: each for each in running})
+        by_application = {each.spec.application: each for each in running}
+        companions = Companions(others=others, running=by_application, unverified=frozenset(unverified))
         s = asking(Request.of(promotion), own, companions=companions)
         verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
         found[own.spec.application] = verdict and verdict.reason
@@ -45,6 +46,17 @@ def test_what_would_break_a_running_dependent_goes_after_it_although_that_requir
     running = [release("api", "1.0.0"), release("web", "1.0.0", api="<2")]
     group = [release("api", "2.0.0"), release("web", "2.0.0", api=">=1")]
     assert verdicts(group, running) == {"api": "CompanionGoesFirst", "web": None}
+
+
+@pytest.mark.parametrize(
+    ("running", "unverified", "first"),
+    [([], [], "web"), (["1.0.0"], ["web"], "web"), (["0.9.0"], [], "web"), (["1.0.0"], [], "api")],
+    ids=["missing", "not verified", "too low", "fitting"],
+)
+def test_a_required_application_goes_first_unless_a_fitting_version_is_verified(running, unverified, first):
+    group = [release("api", "2.0.0", web=">=1"), release("web", "2.0.0")]
+    found = verdicts(group, [release("web", each) for each in running], unverified)
+    assert found == {"api": "CompanionGoesFirst", "web": "CompanionGoesFirst", first: None}
 
 
 def test_nobody_starts_if_two_can_only_be_updated_at_once():

@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.coverage import Contribution, Coverage
+from lockflight.api.fixes import ApplicationFixes, Fix, TakenBack
 from lockflight.api.release import BackMerge
 from lockflight.api.reviews import SourceReading
 from lockflight.policy.approvals.coverage import (
@@ -25,6 +26,7 @@ from tests.unit.policy.builders import (
     calendar,
     change,
     deployment_record,
+    emergency,
     release,
     revision,
     use,
@@ -229,6 +231,27 @@ def test_gate_version_keeps_the_hotfix_that_production_runs(new, given, reason):
     revisions = (revision(1, "1.0.0", status=HelmStatus.SUPERSEDED), revision(2, "1.0.2"))
     s = world(release=new, revisions=revisions, releases_by_name=by_name(ONE, FIX), **given)
     assert judge(reasons.VERSION, s).reason == reason
+
+
+OPAQUE = Fix(release="payments-2.3.1", version="2.3.1", route="Emergency", created_at=ago(10), is_opaque=True)
+TAKEN_BACK = TakenBack(release="payments-2.3.5", version="2.3.5", at=ago(5))
+
+
+@pytest.mark.parametrize(
+    ("fixes", "taken_back", "reason"),
+    [
+        ((OPAQUE,), (), reasons.FIX_UNDONE),
+        ((), (TAKEN_BACK,), reasons.PASSED),
+        ((OPAQUE,), (TAKEN_BACK,), reasons.FIX_UNDONE),
+    ],
+    ids=["a fix", "a rollback", "both"],
+)
+def test_gate_version_records_that_an_emergency_undoes_a_fix(fixes, taken_back, reason):
+    last = {"application": "payments", "release": "payments-2.3.1", "version": "2.3.1", "at": ago(9)}
+    production = with_status(FIVE[-1], fixes=(ApplicationFixes(**last, fixes=fixes, taken_back=taken_back),))
+    verdict = judge(reasons.VERSION, world(environment=production, changes=(emergency(),)))
+    assert (verdict.open, verdict.reason) == (True, reason)
+    assert all(each.release in verdict.message for each in (*fixes, *taken_back))
 
 
 def test_coverage_has_the_authors_that_the_git_server_names():

@@ -7,6 +7,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.environment import TargetStatus
+from lockflight.api.promotion import Phase
 from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window_of_target
@@ -27,6 +28,7 @@ from tests.unit.policy.builders import (
     digest,
     emergency,
     environment,
+    freeze,
     hours,
     promotion,
     release,
@@ -397,3 +399,22 @@ def test_a_replacement_keeps_its_earlier_train_although_the_next_is_already_in_u
     overlapping = calendar(movedTrains=[{"name": NEXT.name, "reason": "a long test", **times}])
     found = window(raised(replaces={"release": "x", "train": NEXT.name}), calendar=overlapping)
     assert (found.name, found.start) == (FIRST.name, FIRST.production)
+
+
+@pytest.mark.parametrize(
+    ("given", "is_held"),
+    [
+        ({}, True),
+        ({"release": built(adopts="production", passed=())}, False),
+        ({"promotion": promotion(action="Rollback")}, False),
+        ({"promotion": promotion(phase=Phase.DEPLOYING, started=NOW)}, False),
+        ({"environment": target("uat", "UAT")}, False),
+    ],
+    ids=["a deployment", "an adoption", "a rollback", "one that has started", "a test"],
+)
+def test_the_hold_of_a_train_only_stops_what_would_leave_with_it(given, is_held):
+    hold = freeze(
+        train={"name": FIRST.name}, start=f"{FIRST.production:%Y-%m-%dT%H:%M:%S}", end=None, environments=None
+    )
+    s = world(**{"environment": target(), "release": built(), "calendar": CALENDAR, "freezes": (hold,), **given})
+    assert judge(reasons.HOLD, s, FIRST.production).reason == (reasons.TRAIN_HELD if is_held else reasons.PASSED)

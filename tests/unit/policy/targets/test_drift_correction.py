@@ -107,6 +107,7 @@ def record(drift: str | None, phase: str = "Review") -> ChangeRequest:
     [
         (DriftMode.CORRECT, row(), None, True),
         (DriftMode.DETECT, row(), None, False),
+        (DriftMode.OFF, row(), None, False),
         (DriftMode.DETECT, row(), record(DIGEST), True),
         (DriftMode.DETECT, row(), record(OTHER), False),
         (DriftMode.DETECT, row(), record(None), False),
