@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.ballots import MissingStatement
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.environment_rules import Debt
@@ -16,6 +17,7 @@ from lockflight.policy.common.verdicts import waiting
 from lockflight.policy.gates import soak
 from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.steps.closed_gates import at_its_time
 from lockflight.policy.steps.deadlines import deadlines_of
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.due_dates import DueDates
@@ -31,13 +33,14 @@ from tests.unit.policy.builders import (
     deployment_record,
     emergency,
     environment,
+    freeze,
     hours,
     promotion,
     release,
     use,
     world,
 )
-from tests.unit.policy.tables.cases import STOP, effective, stack, with_status
+from tests.unit.policy.tables.cases import ROBOT, STOP, effective, stack, with_status
 
 
 @dataclass
@@ -75,8 +78,8 @@ class Objects:
     def planned(self, _release, name, action=Action.DEPLOY):
         given = {"release": self.subject, "changes": self.changes, "upstream_promotions": self.promotions}
         asked = promotion(to=name, release_name=self.subject.metadata.name, action=action)
-        target = next(each for each in self.stages if each.metadata.name == name)
-        return world(stack_environments=self.stages, environment=target, promotion=asked, **given)
+        target = next((each for each in self.stages if each.metadata.name == name), None)
+        return target and world(stack_environments=self.stages, environment=target, promotion=asked, **given)
 
     def entering(self, action=Action.DEPLOY):
         inputs = self.planned(self.subject, "production", action)
@@ -206,3 +209,73 @@ def test_a_release_that_waits_for_an_emergency_is_told_of_its_review_and_not_of_
     assert [each.action for each in next_steps(owing, objects, NOW)] == [StepAction.REVIEW, StepAction.UNDER_WAY]
     found = next_steps(with_status(promotion(changeRequestRef={"name": "own"}), gates=(gate,)), objects, NOW)
     assert [each.action for each in found] == [StepAction.REVIEW]
+
+
+def closed(name, *steps, **given):
+    return GateStatus(name=name, outcome=Outcome.WAITING, reason="Closed", steps=steps, **given)
+
+
+def closed_until(name, count):
+    return closed(name, step(StepAction.WAIT, None, "its time", promotion(), at=NOW + hours(count)))
+
+
+@pytest.mark.parametrize(
+    ("waits", "needs_people", "start", "is_told"),
+    [
+        ((2, 24), False, None, True),
+        ((2, 3), False, None, False),
+        ((2, 24), True, 25, True),
+        ((2, 24), True, 24, False),
+        ((2, 24), True, None, False),
+    ],
+)
+def test_a_coming_freeze_is_told_if_only_time_is_missing_or_it_delays_the_start(waits, needs_people, start, is_told):
+    gates = [closed_until(reasons.SOAK, waits[0]), closed_until(reasons.CADENCE, waits[1])]
+    gates += [closed(reasons.CHANGE_CONTROL, step(StepAction.APPROVE, "cab", "approve it", change()))] * needs_people
+    s = world(freezes=(freeze(start="2026-12-02T00:00:00"),))
+    found = at_its_time(gates, start and NOW + hours(start), lambda: s, NOW)
+    assert [each.name for each in found if each not in gates] == [reasons.FREEZE] * is_told
+
+
+OWED_SOAK = Debt(gate=reasons.SOAK, environment="production", since=NOW, due_by=NOW + hours(48))
+
+
+def test_no_step_makes_up_the_soak_time_of_a_deleted_environment():
+    objects = Objects(release(), (emergency(),), stages=FIVE[:-1])
+    assert step_to_make_up(OWED_SOAK, emergency(), objects, NOW) is None
+
+
+def test_a_soak_time_that_was_made_up_in_one_of_two_environments_needs_nothing_in_the_other():
+    either = environment(soak="10h", promotesFrom=["uat", "second"], require="Any")
+    objects = Objects(release(), (emergency(),), stages=stack(either, environment("second", "UAT")))
+    found = step_to_make_up(OWED_SOAK, emergency(), objects, NOW)
+    assert (found.action, found.object.name) == (StepAction.UNDER_WAY, "chg-77")
+
+
+@pytest.mark.parametrize(("is_automatic", "expected"), [(True, []), (False, [StepAction.PROMOTE])])
+def test_nobody_is_told_to_promote_what_follows_its_change_once_that_is_submitted(is_automatic, expected):
+    missing = MissingStatement(field="status.submissions", message="a person has to submit it")
+    unsubmitted = with_status(change(creator=ROBOT, approvals=()), missing_statements=(missing,))
+    objects = Objects(release(), (unsubmitted,), stages=stack(environment(routes={"automatic": is_automatic})))
+    assert [each.action for each in objects.entering()] == expected
+
+
+def test_an_emergency_has_no_steps_of_a_promotion_to_another_production():
+    asked = promotion("elsewhere", to="second")
+    repair = step(StepAction.REPAIR, "platform team", "create the Secret", asked)
+    elsewhere = with_status(asked, gates=(closed(reasons.BINDING, repair),))
+    objects = Objects(release(), (emergency(),), (elsewhere,), stack(environment("second")))
+    assert "elsewhere" in [each.object.name for each in next_steps(objects.subject, objects, NOW)]
+    assert "elsewhere" not in [each.object.name for each in next_steps(emergency(), objects, NOW)]
+
+
+def test_of_two_promotions_that_wait_for_each_other_one_names_what_the_other_needs_besides():
+    def behind(name):
+        blocker = StepObject(kind="Promotion", namespace=STACK, name=name)
+        return closed(reasons.REQUIRES, blockers=(blocker,), behind_blockers=True)
+
+    repair = closed(reasons.BINDING, step(StepAction.REPAIR, "platform team", "create the Secret", promotion("second")))
+    first = with_status(promotion("first"), gates=(behind("second"),))
+    second = with_status(promotion("second"), gates=(behind("first"), repair))
+    found = next_steps(first, Objects(release(), (), (first, second)), NOW)
+    assert [each.what for each in found] == ["create the Secret"]
