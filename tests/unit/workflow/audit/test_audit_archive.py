@@ -3,6 +3,7 @@
 import json
 from datetime import timedelta
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -17,14 +18,14 @@ from lockflight.policy.audit.losses import file_number
 from lockflight.policy.audit.retention.archived import ArchivedObjects, pruned_record
 from lockflight.policy.audit.retention.plan import Leaving
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.audit import archive
+from lockflight.workflow.audit import archive, continuity
 from lockflight.workflow.audit.archive import (
     Archiver,
     CheckpointPoster,
     keep_archiving,
     keep_posting,
 )
-from lockflight.workflow.audit.continuity import find_gaps
+from lockflight.workflow.audit.continuity import ContinuityCheck, find_gaps
 from tests.unit.policy.builders import NOW, ROOT, STACK, digest
 from tests.unit.policy.retained import build, change_for, named, place, ran
 from tests.unit.workflow.archived_hub import ArchivedHub, after_first_call, entry
@@ -87,6 +88,20 @@ async def test_a_record_that_the_archive_loses_is_copied_again_if_the_cluster_ha
     await running.round(check_now=True)
     assert (record_path(STACK, 2) in hub.archive.contents) is is_in_cluster
     assert ("the archive lacks audit record" in problem(hub)) is not is_in_cluster
+
+
+@pytest.mark.parametrize("number", [1, 5], ids=["the first", "the last"])
+async def test_every_check_reads_both_ends_of_the_archive(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
+    monkeypatch.setattr(continuity, "_PART", 1)
+    hub = await hub_with(5)
+    hub.copy_to_archive()
+    hub.archive.contents[record_path(STACK, number)] = b"overwritten"
+    span = (await hub.trail.spans())[STACK]
+    # The time of the first check decides with which part it begins.
+    for second in range(5):
+        check = ContinuityCheck(hub.archive, STACK, AsyncMock(return_value=False))
+        await check.run(span, span.head, NOW + timedelta(seconds=second))
+        assert "the archive is damaged" in check.problem
 
 
 @pytest.mark.parametrize(("lost", "expected"), [((), [(1, 3)]), ((2,), [(1, 1), (3, 3)])])
