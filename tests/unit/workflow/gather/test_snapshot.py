@@ -61,6 +61,10 @@ def naming(name: str, namespace: str | None = None) -> Any:
     return b.promotion(changeRequestRef={"name": name, "namespace": namespace})
 
 
+def removal(**given: Any) -> Any:
+    return b.change("removal", action="Remove", rollbackPlan={"strategy": "Manual"}, **given)
+
+
 def for_old(name: str = "old", **given: Any) -> Any:
     return b.change(name, release_name=OLD.metadata.name, **given)
 
@@ -333,6 +337,19 @@ def test_the_changes_of_all_that_wait_for_the_target_decide_who_goes_first() -> 
     other = b.promotion("other", release_name=OLD.metadata.name, changeRequestRef={"name": "named"})
     changes = (b.change("named", release_name="x"), for_old(), b.change("uat", environments=["uat"]), BULK)
     assert sorted(names(built(other, *changes).objects.environment_changes)) == ["chg-all", "named", "old"]
+
+
+@cases(
+    "changes, is_given_up",
+    {
+        "its deployment was rejected": ([refused("no")], True),
+        "its removal was rejected": ([removal(phase=ChangePhase.REJECTED)], False),
+        "another change would deploy it": ([refused("no"), b.change("again")], False),
+        "another change would remove it": ([refused("no"), removal()], True),
+    },
+)
+def test_only_changes_that_would_deploy_a_release_say_whether_it_is_given_up(changes: Any, is_given_up: bool) -> None:
+    assert (NEW.metadata.name in built(*changes).objects.given_up) is is_given_up
 
 
 def test_a_change_that_has_been_carried_out_or_has_ended_gives_no_precedence() -> None:

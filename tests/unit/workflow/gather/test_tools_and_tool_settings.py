@@ -129,6 +129,25 @@ async def test_an_application_set_that_would_undo_the_pin(tool: Any, sets: Any, 
     assert (problem and problem.reason) == reason
 
 
+@cases(
+    "is_skipped, condition, reason",
+    {
+        "Argo CD does not know the destination": (False, "InvalidSpecError", "DestinationUnknown"),
+        "only an old sync says so": (False, "SyncError", None),
+        "it skips the Application, and would never look again": (True, "InvalidSpecError", "ToolSuspended"),
+    },
+)
+async def test_what_argo_cd_last_saw_counts_only_if_the_application_is_in_order(
+    is_skipped: bool, condition: str, reason: str | None
+) -> None:
+    site = with_application()
+    application = site.tools.applications[TARGET]
+    application["metadata"]["annotations"]["argocd.argoproj.io/skip-reconcile"] = str(is_skipped)
+    application["status"] = {"conditions": [{"type": condition, "message": "error getting cluster by name"}]}
+    problem = await tools.find_tool_problem(site.deps, gate_input(), PLANNED)
+    assert (problem and problem.reason) == reason
+
+
 async def test_windows_are_matched_with_the_applications_that_exist_and_unreadable_objects_close_the_gate() -> None:
     site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
     site.deps.tool_settings.windows = [window("deny", "0 22 * * *", "1h")]

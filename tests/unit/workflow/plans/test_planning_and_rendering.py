@@ -10,10 +10,12 @@ from lockflight.api.common import STACK_LABEL, StoredDigest, condition
 from lockflight.api.promotion import Action
 from lockflight.api.release import WITHHELD
 from lockflight.api.removals import RemovalOptions
+from lockflight.api.rollbacks import SecretsOutcome
 from lockflight.formats import digests as former_digests
 from lockflight.formats.statuses import VERSION_1
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.plans.model import HelmStatus, short_digest
+from lockflight.policy.plans.pattern_fields import chart_effects
 from lockflight.policy.promotions.rollback import order_of_promotion
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.charts import ChartError
@@ -22,7 +24,8 @@ from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import check_values_size, planned_removal
 from lockflight.workflow.plans.rendering import Source, comparable_objects, read_examples, redact
 from lockflight.workflow.plans.rollback import plan_rollback
-from tests.unit.policy.builders import NOW, STACK, deployment_record, digest, environment, promotion, world
+from lockflight.workflow.plans.running_charts import with_running_charts
+from tests.unit.policy.builders import NOW, STACK, change, deployment_record, digest, environment, promotion, world
 from tests.unit.workflow.target import (
     NAMESPACE,
     PRODUCTION,
@@ -248,6 +251,22 @@ async def test_a_tool_gets_nothing_that_is_computed_from_a_secret(key: str, leak
     assert ("backwards" in planned.unsupported) is leaks
 
 
+async def test_a_tool_gets_nothing_that_only_an_upgrade_computes_from_a_secret() -> None:
+    target = with_sources()
+    target.chart = lambda job: [config(backwards=job.values["password" if job.revision > 1 else "region"][::-1])]
+    planned = await target.planned(where=environment(deployer=FLUX, valuesFrom=SOURCES))
+    assert "backwards" in planned.unsupported
+
+
+@pytest.mark.parametrize("is_same_chart", [True, False])
+async def test_what_a_chart_changes_is_known_without_the_running_release_if_it_is_the_same(is_same_chart: bool) -> None:
+    target = Target(config())
+    planned = await target.planned()
+    running = replace(planned.plan.parts[0], chart_digest=target.digest if is_same_chart else digest("earlier"))
+    completed = await with_running_charts(target.deps, [running], [target.stores()], planned, {}, "production")
+    assert bool(chart_effects(completed, planned.plan).unknown) is not is_same_chart
+
+
 def test_tests_of_a_chart_are_not_compared_with_the_cluster() -> None:
     test = manifest("Pod", "test", {"helm.sh/hook": "test"}, spec={"containers": []})
     assert comparable_objects([deployment(), test, manifest("Service", "app")]) == (deployment(),)
@@ -297,11 +316,17 @@ def test_a_removal_of_something_that_does_not_run_has_no_plan() -> None:
         assert (problem.reason, problem.final) == ("NothingToRemove", True)
 
 
-async def from_history(target: Target, release: Any) -> Any:
+async def from_history(target: Target, release: Any, where: Any = PRODUCTION, **ordered: Any) -> Any:
     """The plan of a rollback to a release whose first promotion was verified."""
     verified = with_status(release, environments=(deployment_record("production", digest=release.status.digest),))
     s = world(release=verified, revisions=target.revisions, promotion=promotion("back", action=Action.ROLLBACK))
-    return await plan_rollback(target.deps, order_of_promotion(s), verified, PRODUCTION, effective(), secrets=True)
+    order = replace(order_of_promotion(s), **ordered)
+    return await plan_rollback(target.deps, order, verified, where, effective(where), secrets=True)
+
+
+def ran_before(target: Target, release: Any, *objects: Object, values: Object | None = None) -> None:
+    own = {"release_digest": short_digest(release.status.digest), "status": HelmStatus.SUPERSEDED}
+    target.stores(*objects, values=values, version=release.spec.version, **own)
 
 
 async def test_a_rollback_without_charts_restores_the_verified_revision_of_its_release() -> None:
@@ -329,6 +354,30 @@ async def test_a_rollback_has_no_plan_if_its_revision_cannot_be_used(stored: Obj
         fields.pop("object", config()), version="2.4.0", release_digest=short_digest(release.status.digest), **fields
     )
     assert (await from_history(target, release)).reason == reason
+
+
+@pytest.mark.parametrize("is_random", [False, True])
+async def test_a_rollback_keeps_a_rotated_password_even_if_the_chart_has_random_values(is_random: bool) -> None:
+    target, numbers = with_sources(), itertools.count(step=int(is_random))
+    target.chart = lambda _: [config(nonce=str(next(numbers)))]
+    release = target.release()
+    ran_before(target, release, config(), values={"password": "revoked"})
+    target.stores(config(), values={"password": PASSWORD})
+    planned = await from_history(target, release, WITH_SOURCES)
+    assert (planned.plan.rollback.secrets, planned.values["app"]["password"]) == (SecretsOutcome.KEPT, PASSWORD)
+
+
+async def test_a_rollback_takes_the_digest_of_a_deployment_with_the_same_values_only_if_that_was_approved() -> None:
+    target = Target(config())
+    release = target.release()
+    ran_before(target, release, config())
+    target.stores(config(later="yes"))
+    own = (await from_history(target, release, change=None)).plan.digest
+    of_deployment = (await target.planned(release)).plan.digest
+    assert own != of_deployment
+    for approved, expected in ((of_deployment, of_deployment), (digest("another plan"), own)):
+        planned = await from_history(target, release, change=change(plans={"production": approved}))
+        assert planned.plan.digest == expected
 
 
 async def kept(target: Target, where: Any = PRODUCTION, plan: Object | None = None, **spec: Any) -> tuple[Any, str]:

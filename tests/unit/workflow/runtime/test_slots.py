@@ -130,6 +130,13 @@ async def test_a_large_chart_that_stops_waiting_lets_the_next_one_in(crowd: Crow
     assert crowd.inside == [*"bd"]
 
 
+async def test_one_that_stops_waiting_behind_a_large_chart_takes_no_slot_afterward(crowd: Crowd) -> None:
+    await crowd.come("ab", size=MAX_BYTES_AT_ONCE)
+    await crowd.leave("b")
+    await crowd.come("cd")
+    assert crowd.inside == [*"ac"]
+
+
 async def test_a_wait_is_reported_after_a_second(crowd: Crowd) -> None:
     await crowd.come("abc")
     await crowd.come("d", queued=None)
@@ -225,6 +232,17 @@ async def test_an_abort_ends_the_wait_for_another_slot_and_takes_none(crowd: Cro
     await crowd.wait()
     await crowd.leave("a")
     assert crowd.inside == [*"btc"]
+
+
+async def test_an_abort_ends_the_wait_behind_a_large_chart_and_holds_up_no_other(crowd: Crowd) -> None:
+    aborted = asyncio.Event()
+    await crowd.come("a", size=MAX_BYTES_AT_ONCE)
+    await crowd.enter("t", crowd.slots.slot_again("t", "payments", unless=aborted, cluster="", size=MAX_BYTES_AT_ONCE))
+    await crowd.come("b", size=MAX_BYTES_AT_ONCE)
+    aborted.set()
+    await crowd.wait()
+    await crowd.leave("a")
+    assert crowd.inside == [*"tb"]
 
 
 async def test_an_incident_starts_although_helm_programs_of_other_stacks_and_their_rollbacks_hang(crowd: Crowd) -> None:
