@@ -579,6 +579,7 @@ IN_TWO_CLUSTERS = with_status(
     targets=(
         TargetStatus.model_construct(
             application="payments",
+            release="payments-2.4.0",
             version="2.4.0",
             namespace="a/payments-production",
             digest=digest("payments-2.4.0"),
