@@ -260,7 +260,7 @@ class AsYaml(People):
         service = self.service
         drifts = (await service.status("Environment", "production")).get("drift", ())
         records = [raw for raw in service.cluster.all_raw() if raw["spec"].get("unauthorized")]
-        for record, drift in zip(records[-len(drifts) :], drifts, strict=True):
+        for record, drift in zip(records[len(records) - len(drifts) :], drifts, strict=True):
             await service.edit("ChangeRequest", record["metadata"]["name"], revertDrift={"drift": drift["digest"]})
 
     async def hold(self, application):
