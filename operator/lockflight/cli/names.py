@@ -22,7 +22,7 @@ from lockflight.operations.changes.states import is_ahead
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import exists, get, list_all
 from lockflight.operations.common.session import Session
-from lockflight.operations.promotions.rollbacks import runs_there
+from lockflight.operations.promotions.running import runs_there
 from lockflight.operations.releases.builds import (
     application_of,
     list_for_application,

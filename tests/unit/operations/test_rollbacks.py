@@ -9,6 +9,7 @@ from lockflight.operations.changes.consequences import read_consequences
 from lockflight.operations.common.objects import get
 from lockflight.operations.promotions import rollbacks
 from lockflight.operations.promotions.rollbacks import Retreat
+from lockflight.operations.promotions.running import copy_in, expected_reversals, last_deployment, runs_there
 from tests.unit.operations.desk import (
     ROOT,
     Desk,
@@ -264,7 +265,7 @@ def test_the_way_back(objects, options, expected):
     },
 )
 def test_the_earlier_releases(objects, versions):
-    assert [each.spec.version for each in rollbacks.earlier_releases(*at(objects))] == versions
+    assert [each.spec.version for each in last_deployment(*at(objects)).earlier_releases] == versions
 
 
 NEVER, UNVERIFIED = Refused("no release of payments"), Refused("no verified release")
@@ -312,14 +313,12 @@ TRIED = release("1.0.0", deployment_record("1.0.0", 100, verifiedAt=None))
 )
 def test_what_ran_before(objects, version, note):
     desk, target, running = at(objects)
-    expect(version, lambda: rollbacks.ran_before(desk, target, running).spec.version)
+    expect(version, lambda: rollbacks.choose_retreat(desk, target, running).release.spec.version)
     assert says(desk.notes, note)
 
 
 def test_no_change_covers_the_return_to_a_release_that_did_not_run_before():
-    desk, target, running = at([*FIRST, used()])
-    wanted = model(release("1.0.0"))
-    assert rollbacks.covering_change(desk, target, running, wanted) is None
+    assert not last_deployment(*at([*FIRST, used()])).plans_return_to(model(release("1.0.0")), model(used()))
 
 
 CARDS = row("7.0.0", application="cards", namespace="cards-production", release="cards-7.0.0", promotionUID="c")
@@ -364,12 +363,12 @@ CLUSTERS = environment(
 )
 def test_what_runs_there(objects, application, version):
     desk = Desk(*objects)
-    expect(version, lambda: rollbacks.runs_there(desk, desk.read("Environment", "production"), application).version)
+    expect(version, lambda: runs_there(desk, desk.read("Environment", "production"), application).version)
 
 
 def test_only_a_copy_that_was_left_behind_can_be_chosen():
-    assert rollbacks.copy_in(model(OLD_COPY), "payments", "old").version == "1.0.0"
-    expect(Refused("but in old"), lambda: rollbacks.copy_in(model(OLD_COPY), "payments", "payments-production"))
+    assert copy_in(model(OLD_COPY), "payments", "old").version == "1.0.0"
+    expect(Refused("but in old"), lambda: copy_in(model(OLD_COPY), "payments", "payments-production"))
 
 
 def retreat(action=Action.ROLLBACK, made=None, pending=None, **given):
@@ -428,7 +427,7 @@ def test_a_deployment_has_no_way_back_across_an_irreversible_failure():
     ):
         desk, target, _ = at(objects, hidden=hidden)
         (running,) = {each.release for each in target.targets_of("payments")}
-        (reversal,) = rollbacks.expected_reversals(desk, get(desk, Release, running), target)
+        (reversal,) = expected_reversals(desk, get(desk, Release, running), target)
         assert says(reversal.way.obstacle, phrase)
 
 
@@ -440,7 +439,7 @@ def test_the_expected_way_back_is_that_of_the_own_application():
         release("3.0.0", deployment_record("3.0.0", 1)),
     ]
     desk, target, _ = at(objects)
-    (reversal,) = rollbacks.expected_reversals(desk, model(release("4.0.0")), target)
+    (reversal,) = expected_reversals(desk, model(release("4.0.0")), target)
     assert reversal.way.release.spec.version == "2.0.0"
 
 

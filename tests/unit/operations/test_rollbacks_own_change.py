@@ -7,8 +7,8 @@ import pytest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
 from lockflight.operations.common.errors import AlreadyExistsError, CliError
-from lockflight.operations.promotions import rollbacks
-from lockflight.operations.promotions.rollbacks import RollbackRequest
+from lockflight.operations.promotions import rollback_changes
+from lockflight.operations.promotions.rollback_changes import RollbackRequest
 from tests.unit.operations.desk import (
     Desk,
     Refused,
@@ -71,7 +71,7 @@ def back(name="own", spec=None, **status):
 )
 def test_the_change_of_a_rollback(objects, given, name):
     desk = Desk(*SECOND, *objects)
-    expect(name, lambda: rollbacks.ensure_change(desk, request(desk, **given))[0])
+    expect(name, lambda: rollback_changes.ensure_change(desk, request(desk, **given))[0])
     assert bool(desk.api.writes) is str(name).startswith(NEW)
 
 
@@ -91,17 +91,17 @@ def test_the_change_of_a_rollback(objects, given, name):
     },
 )
 def test_which_open_change_matches(existing, given, matches):
-    assert (rollbacks.open_change(request(Desk(*SECOND), **given), [model(existing)]) == "own") is matches
+    assert (rollback_changes.open_change(request(Desk(*SECOND), **given), [model(existing)]) == "own") is matches
 
 
 def test_a_change_that_somebody_raises_at_the_same_time_is_used():
     desk = Desk(*SECOND)
     desk.api.before_create = lambda: desk.api.put(back(NEW))
-    assert rollbacks.ensure_change(desk, request(desk)) == (NEW, None)
+    assert rollback_changes.ensure_change(desk, request(desk)) == (NEW, None)
     desk = Desk(*SECOND)
     desk.api.refuse = AlreadyExistsError("it exists")
     with pytest.raises(CliError, match="keeps creating"):
-        rollbacks.ensure_change(desk, request(desk))
+        rollback_changes.ensure_change(desk, request(desk))
 
 
 PROMOTE = "promote payments-2.0.0 --env production"
@@ -137,7 +137,7 @@ PROMOTE = "promote payments-2.0.0 --env production"
 )
 def test_what_a_new_change_states(given, suffix, action, security, steps):
     desk = Desk(*SECOND, OLD_COPY)
-    name, created = rollbacks.ensure_change(desk, request(desk, **given))
+    name, created = rollback_changes.ensure_change(desk, request(desk, **given))
     spec = created["spec"]
     assert (name.rpartition("-")[2], spec.get("action"), spec["rollbackPlan"]["strategy"]) == (
         suffix,
@@ -154,4 +154,4 @@ def test_what_a_new_change_states(given, suffix, action, security, steps):
 )
 def test_which_release_undoes_a_rollback(target, version):
     desk = Desk(*SECOND, target)
-    assert f"promote payments-{version} " in rollbacks.plan_to_undo(desk, request(desk))["steps"][0]
+    assert f"promote payments-{version} " in rollback_changes.plan_to_undo(desk, request(desk))["steps"][0]

@@ -54,15 +54,9 @@ from lockflight.operations.common.objects import get, get_if_exists, parse, wait
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
-from lockflight.operations.promotions.rollbacks import (
-    Retreat,
-    RollbackRequest,
-    choose_retreat,
-    expected_reversals,
-    plan_to_undo,
-    release_to_remove,
-    runs_there,
-)
+from lockflight.operations.promotions.rollback_changes import RollbackRequest, plan_to_undo
+from lockflight.operations.promotions.rollbacks import Retreat, choose_retreat
+from lockflight.operations.promotions.running import expected_reversals, release_to_remove, runs_there
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.changes.approval_reasons import steps_to_complete
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates

@@ -22,17 +22,15 @@ from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import get, parse, validated
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
+from lockflight.operations.promotions.rollback_changes import RollbackRequest, ensure_change
 from lockflight.operations.promotions.rollbacks import (
     Retreat,
-    RollbackRequest,
     choose_retreat,
-    ensure_change,
-    release_to_remove,
     release_to_return_to,
-    runs_there,
     with_current_values,
     with_earlier_secrets,
 )
+from lockflight.operations.promotions.running import release_to_remove, runs_there
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.changes.removal_text import removal_verb
 from lockflight.policy.releases.services import service_of

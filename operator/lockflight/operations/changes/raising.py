@@ -29,7 +29,7 @@ from lockflight.operations.common.session import Session
 from lockflight.operations.common.successors import require_no_successor
 from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.promotions.promoting import free_name
-from lockflight.operations.promotions.rollbacks import expected_reversals
+from lockflight.operations.promotions.running import expected_reversals
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
 from lockflight.policy.approvals.counted import approvals_at_stake
 from lockflight.policy.changes.dead_end_steps import can_become_normal

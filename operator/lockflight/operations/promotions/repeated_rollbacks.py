@@ -15,7 +15,7 @@ from lockflight.api.rollbacks import SecretsOutcome
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.promoting import check_existing_promotion
-from lockflight.operations.promotions.rollbacks import earlier_releases, history_of, runs_there
+from lockflight.operations.promotions.running import history_of, last_deployment, runs_there
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.statements import moment
 from lockflight.policy.history.helm import HelmHistory
@@ -130,7 +130,7 @@ def describe_order(app: Session, target: Environment, application: str, rollback
     """The order behind a rollback of the application."""
     history, further = history_of(app, target, application), None
     with suppress(CliError):
-        earlier = earlier_releases(app, target, runs_there(app, target, application))
+        earlier = last_deployment(app, target, runs_there(app, target, application)).earlier_releases
         # Until the rollback is applied, the release that it returns to is among the earlier ones.
         names, own = [each.metadata.name for each in earlier], rollback.spec.release_ref.name
         further = next(iter(earlier[names.index(own) + 1 :] if own in names else earlier), None)

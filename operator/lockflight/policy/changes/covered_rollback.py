@@ -68,6 +68,12 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
     return end + DEFAULT_BACK_OUT if end is not None else None
 
 
+def still_covers(change: ChangeRequest, now: datetime) -> bool:
+    """Whether it is not too late for the change to cover its rollback."""
+    # Right after a deployment, the change has the use, but may not have the phase Implement yet.
+    return not change.status.has_ended and ((until := back_out_until(change)) is None or now < until)
+
+
 def has_anything_to_cover(change: ChangeRequest, uses: Iterable[Use]) -> bool:
     """Whether something that was deployed under the change has not been taken back yet."""
     deployed_to = set()

@@ -21,6 +21,13 @@ from lockflight.operations.common.stacks import read_stack
 from lockflight.operations.promotions import rollbacks
 from lockflight.operations.promotions.promoting import ensure_promotion, requires_change
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
+from lockflight.operations.promotions.rollback_changes import (
+    RollbackRequest,
+    ensure_change,
+    plan_to_undo,
+    usable_change,
+)
+from lockflight.operations.promotions.running import last_deployment, runs_there
 from lockflight.operations.releases.builds import Scope
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
@@ -56,19 +63,19 @@ async def roll_back(visit: Visit, values: Values) -> Form:
         target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
         if (earlier := _rolled_back_already(visit, app, target, application)) is not None:
             return Action(_ordered_before(visit, title, earlier))
-        running = rollbacks.runs_there(app, target, application)
+        running = runs_there(app, target, application)
         retreat, others = _way_back(visit, app, target, running)
         waiting = waiting_rollback(app, target, retreat.release, retreat.action)
         release, change, is_chosen = retreat.release, retreat.change, bool(visit.request.query.get("to"))
-        request = rollbacks.RollbackRequest(retreat.action, release, target, earlier_secrets=retreat.earlier_secrets)
+        request = RollbackRequest(retreat.action, release, target, earlier_secrets=retreat.earlier_secrets)
         is_direct = not request.removes and (not is_chosen or change is not None)
         if change is None and requires_change(target):
-            change = rollbacks.usable_change(app, request)
+            change = usable_change(app, request)
         fields = _CHANGE_FIELDS if change is None and requires_change(target) else (_REASON,)
 
         def write(app: PageSession, values: Values) -> str:
             stated = replace(request, reason=values.get("reason"), assessment=values.get("assessment"))
-            name = change or rollbacks.ensure_change(app, stated)[0]
+            name = change or ensure_change(app, stated)[0]
             promotion, _ = ensure_promotion(
                 app,
                 release.metadata.name,
@@ -134,7 +141,7 @@ async def emergency(visit: Visit, values: Values) -> Form:
         target, objects = get(app, Environment, environment), read_stack(app, app.root, scope=Scope(application))
         if not fix and (earlier := _rolled_back_already(visit, app, target, application)) is not None:
             return Action(_ordered_before(visit, title, earlier))
-        running = rollbacks.runs_there(app, target, application)
+        running = runs_there(app, target, application)
         if fix:
             release, others = _fix(app, objects, target, fix, running)
             action, effect = PromotionAction.DEPLOY, _replaces(release, running, environment)
@@ -146,7 +153,7 @@ async def emergency(visit: Visit, values: Values) -> Form:
             if (waiting := waiting_rollback(app, target, retreat.release, retreat.action)) is not None:
                 return Action(_ordered_before(visit, title, waiting, "; to order it anew, abort that first"))
             release, action, effect = retreat.release, retreat.action, _goes_back(retreat, running, environment)
-            plan = rollbacks.plan_to_undo(app, rollbacks.RollbackRequest(action, release, target))
+            plan = plan_to_undo(app, RollbackRequest(action, release, target))
             command = app.command(f"emergency rollback {application} --env {environment} --incident INCIDENT")
             command += "" if action is PromotionAction.REMOVE else f" --to {release.metadata.name}"
             command += " --current-values" if current_values else " --earlier-secrets" * retreat.earlier_secrets
@@ -227,7 +234,7 @@ def _way_back(
     retreat = rollbacks.choose_retreat(app, target, running, to, is_emergency=is_emergency)
     retreat = rollbacks.with_current_values(retreat) if _wants_current_values(visit) else retreat
     retreat = rollbacks.with_earlier_secrets(retreat) if visit.request.query.get("values") == "earlier" else retreat
-    earlier = rollbacks.earlier_releases(app, target, running)
+    earlier = last_deployment(app, target, running).earlier_releases
     return retreat, [other for other in earlier if other.metadata.name != retreat.release.metadata.name][:_MAX_OTHERS]
 
 

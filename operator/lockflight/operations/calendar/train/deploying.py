@@ -27,6 +27,11 @@ from lockflight.operations.common.objects import KeptLists, create, get, listing
 from lockflight.operations.promotions import rollbacks
 from lockflight.operations.promotions.promoting import ensure_promotion, requires_change
 from lockflight.operations.promotions.repeated_rollbacks import describe_order, rolled_back_already
+from lockflight.operations.promotions.rollback_changes import (
+    RollbackRequest,
+    ensure_change,
+)
+from lockflight.operations.promotions.running import runs_there
 from lockflight.policy.promotions.rollback_order import GoingBack, all_ahead_of
 from lockflight.policy.releases.groups import can_wait_for_others, group_of
 from lockflight.policy.targets.absence import left_since
@@ -267,7 +272,7 @@ def _way_back(member: Member, environment: str) -> tuple[TargetStatus, rollbacks
         if member.passenger.standing is Standing.DEPLOYING:
             command = app.command(f"abort {member.promotions[-1].metadata.name}")
             return item(f"it is being deployed: to stop that and undo it, run {command}")
-        running = rollbacks.runs_there(app, target, application)
+        running = runs_there(app, target, application)
         if not running.runs(application, member.release.spec.version):
             return replace(item(f"{environment} runs {running.shown_release}"), is_done=member.passenger.has_failed)
         return running, rollbacks.choose_retreat(app, target, running)
@@ -290,7 +295,7 @@ def _rollback(
     needs_change = change is None and requires_change(target)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
-        by_now = rollbacks.runs_there(app, get(app, Environment, environment), application)
+        by_now = runs_there(app, get(app, Environment, environment), application)
         if not by_now.runs(application, member.release.spec.version):
             msg = f"{environment} runs another release by now: look again"
             raise CliError(msg)
@@ -298,8 +303,8 @@ def _rollback(
             msg = "its rollback needs a change of its own, and that needs a risk assessment"
             raise InputError(msg, field="assessment")
         reason = answers["reason"]
-        request = rollbacks.RollbackRequest(retreat.action, release, target, reason, answers.get("assessment"))
-        name = change or rollbacks.ensure_change(app, request)[0]
+        request = RollbackRequest(retreat.action, release, target, reason, answers.get("assessment"))
+        name = change or ensure_change(app, request)[0]
         promotion, result = ensure_promotion(app, release.metadata.name, environment, name, retreat.action, reason)
         waits = f"; it waits for the approval of change {name}" if needs_change else ""
         return f"promotion {promotion['metadata']['name']} {result}{waits}"
