@@ -82,7 +82,7 @@ def order(objects, to=None, hidden=(), **options):
     desk, target, running = at(objects, hidden=hidden)
     wanted = desk.read("Release", f"payments-{to}") if to else None
     retreat = rollbacks.choose_retreat(desk, target, running, wanted, **options)
-    what = "values" if retreat.restores_values else retreat.action.value
+    what = retreat.restores or retreat.action.value
     return f"{what} {retreat.release.spec.version} under {retreat.change}"
 
 
@@ -385,7 +385,7 @@ def retreat(action=Action.ROLLBACK, made=None, pending=None, **given):
         "values that run already": ({"pending": False}, "chg"),
         "values that nobody has approved": ({"pending": True}, None),
         "an uninstall": ({"action": Action.REMOVE}, Refused("uninstalls")),
-        "a rollback of values": ({"restores_values": True}, Refused("only restores")),
+        "a rollback of values": ({"restores": "values"}, Refused("only restores")),
         "an adopted release": ({"made": ADOPTED}, Refused("was adopted")),
     },
 )
@@ -414,7 +414,7 @@ def test_whoever_rolls_back_hears_which_values_return_unless_todays_are_kept():
 
 
 def test_an_emergency_hears_that_restoring_the_values_needs_no_approval():
-    assert "change chg has only changed values" in consequences(NEW_VALUES, **URGENT)
+    assert "change chg has only changed the values" in consequences(NEW_VALUES, **URGENT)
     assert consequences(NEW_VALUES) == ""
 
 

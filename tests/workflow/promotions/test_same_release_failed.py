@@ -3,8 +3,8 @@
 import pytest
 
 from tests.workflow.played_once import played_once
-from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, first_release, say
-from tests.workflow.promotions.test_stops_while_applying import deploy
+from tests.workflow.promotions.test_left_by_a_failure import APP, ROLLBACK, TARGET, bring, first_release, say
+from tests.workflow.promotions.test_stops_while_applying import WHY, deploy
 from tests.workflow.targets.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.world import FakeWorld
 
@@ -66,6 +66,29 @@ async def test_going_back_beyond_new_values_raises_a_change(fake: FakeWorld, cha
     assert live(fake) == ("1.0.0", None)
 
 
+@pytest.mark.parametrize("change", [new_values, failed_values])
+async def test_a_hold_on_the_release_lets_its_values_return(fake: FakeWorld, change) -> None:
+    await change(fake)
+    await fake.edit("Release", RELEASE, hold=WHY)
+    await say(fake, ROLLBACK)
+    assert live(fake) == ("1.1.0", None)
+
+
+async def test_undoing_a_release_that_failed_in_a_hook_is_no_change_of_values(fake: FakeWorld) -> None:
+    await second_release(fake)
+    fake.helm.fail(APP, at="hook")
+    assert await fake.phase(await bring(fake, await fake.release("1.2.0"), "Manual")) == "Failed"
+    await fake.change("chg-next", await fake.release("1.3.0"), "HelmRollback")
+    await fake.advance(minutes=1)
+    await fake.approve("chg-next")
+    await fake.advance(minutes=1)
+    said = await say(fake, ROLLBACK)
+    (recorded,) = (await fake.status("Environment", "production"))["fixes"][0]["takenBack"]
+    assert (recorded["release"], recorded.get("onlyValues")) == ("payments-1.2.0", None)
+    assert "chg-next anew, so that payments-1.2.0 does not come back unseen" in said
+    assert "change of values" not in said
+
+
 async def test_an_emergency_after_failed_values_keeps_the_release(fake: FakeWorld) -> None:
     await failed_values(fake)
     await say(fake, EMERGENCY)
@@ -81,6 +104,14 @@ async def test_an_emergency_leaves_a_release_that_has_failed_again_as_it_was(fak
     assert await again(fake, "Manual") == "Failed"
     await say(fake, EMERGENCY)
     assert (await fake.raw("ChangeRequest", "inc"))["spec"]["releaseRef"]["name"] == "payments-1.0.0"
+
+
+async def test_the_change_of_a_switch_covers_the_return_to_helm() -> None:
+    world = ToolWorld()
+    await second_release(world)
+    assert await again(world, "HelmRollback", deployer=ARGO_CD) == "Succeeded"
+    assert f"back to the earlier deployer of {RELEASE}?" in await say(world, ROLLBACK)
+    assert (live(world), world.tools.pinned_in(TARGET)) == (("1.1.0", None), False)
 
 
 async def test_the_change_of_a_failed_switch_covers_the_return_to_helm() -> None:

@@ -23,7 +23,7 @@ from lockflight.operations.promotions.dry_run import DryRun, new_change_command
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.approvals.rights import is_only_on_call
 from lockflight.policy.common.object_names import numbered, promotion_name
-from lockflight.policy.history.way_back import changed_only_values
+from lockflight.policy.history.way_back import changed_setting
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
 
 TRIES = 3
@@ -222,7 +222,7 @@ def _refuse_rollback_to_running(
         if is_deployment and still_runs(peer, application, environment, peers, app.now()):
             there = (p for p in peers if p.spec.environment_ref == peer.spec.environment_ref)
             same_target = (p for p in there if p.application == application)
-            if change is not None and change == peer.status.change and changed_only_values(peer, same_target):
+            if change is not None and change == peer.status.change and changed_setting(peer, same_target):
                 return
             again = app.command(f"promote {name} --env {environment.metadata.name}")
             msg = (

@@ -20,7 +20,7 @@ from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.covered_rollback import still_covers
 from lockflight.policy.changes.last_deployment import LastDeployment
-from lockflight.policy.history.way_back import way_back
+from lockflight.policy.history.way_back import Setting, way_back
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,16 +31,16 @@ class Retreat:
     release: Release
     change: str | None
     """The change that covers it, so that nobody has to approve it."""
-    restores_values: bool = False
-    """Whether ``release`` keeps running, with the values that it had before."""
+    restores: Setting | None = None
+    """What is restored if ``release`` keeps running."""
     returning: ReturningValues | None = None
     """The environment's earlier values that come back with ``release``."""
     keeps_values: bool = False
     """Whether it takes today's values instead."""
     earlier_secrets: bool = False
     """Whether it also brings back the earlier secret values."""
-    values_change: str | None = None
-    """The change that has only changed values, if an emergency goes back further than that."""
+    goes_beyond: tuple[str, Setting] | None = None
+    """The change that has only changed a setting, if an emergency goes back further than that."""
 
     def order(self, target: Environment) -> Order:
         """Return the retreat as an order, whose consequences can be looked up."""
@@ -51,7 +51,7 @@ class Retreat:
             uninstalls=self.action is Action.REMOVE,
             current_values=self.keeps_values,
             earlier_secrets=self.earlier_secrets,
-            values_change=self.values_change,
+            goes_beyond=self.goes_beyond,
         )
 
     def describe(self, target: Environment, running: TargetStatus) -> str:
@@ -60,14 +60,14 @@ class Retreat:
         if self.action is Action.REMOVE:
             others = (row.namespace for row in target.targets_of(running.application) if not target.has_moved(row))
             return f"by uninstalling {name} from {', '.join(sorted({running.namespace, *others}))}"
-        return f"to the earlier values of {name}" if self.restores_values else f"to {name}"
+        return f"to the earlier {self.restores} of {name}" if self.restores else f"to {name}"
 
 
 def with_current_values(retreat: Retreat) -> Retreat:
     """The same way back with today's values of the environment. Raises CliError if it cannot take them."""
     name = retreat.release.metadata.name
-    if retreat.action is Action.REMOVE or retreat.restores_values:
-        plan = f"uninstalls {name}" if retreat.action is Action.REMOVE else f"only restores the values of {name}"
+    if retreat.action is Action.REMOVE or retreat.restores:
+        plan = f"only restores the {retreat.restores} of {name}" if retreat.restores else f"uninstalls {name}"
         msg = f"this rollback {plan}"
         raise CliError(msg, advice="leave out --current-values, or name an earlier release with --to")
     if retreat.release.spec.adopts is not None:
@@ -99,10 +99,10 @@ def choose_retreat(
     # Once its change is over, an earlier release is the milder way out.
     if is_installation and (cover is not None or (is_emergency and not last.earlier_releases)):
         return Retreat(action=Action.REMOVE, release=get(app, Release, running.release), change=cover)
-    values_change = cover if last.has_new_values and (to is None or to.metadata.name == running.release) else None
-    if values_change is not None and not is_emergency:
+    setting = last.setting if to is None or to.metadata.name == running.release else None
+    if cover and setting and not is_emergency:
         release = get(app, Release, running.release)
-        return Retreat(action=Action.ROLLBACK, release=release, change=cover, restores_values=True)
+        return Retreat(action=Action.ROLLBACK, release=release, change=cover, restores=setting)
     release = to or _ran_before(app, target, last)
     _refuse_closed_way(app, last, release)
     return Retreat(
@@ -110,7 +110,7 @@ def choose_retreat(
         release=release,
         change=cover if last.plans_return_to(release, change) else None,
         returning=target.values_returning_with(release.metadata.name),
-        values_change=values_change,
+        goes_beyond=(cover, setting) if cover and setting else None,
     )
 
 

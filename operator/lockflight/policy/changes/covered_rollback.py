@@ -23,7 +23,7 @@ from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.history.order import in_start_order
 from lockflight.policy.history.running_revisions import is_complete, running_revisions
 from lockflight.policy.history.way_back import (
-    changed_only_values,
+    changed_setting,
     deployments_under_change,
     release_before,
     way_back,
@@ -330,7 +330,7 @@ def _why_it_does_not_undo(s: PartialInput, change: str, environment: str, deploy
 def _why_values_are_not_covered(s: PartialInput, deployed: Collection[str]) -> str | None:
     """Say why the rollback may not keep today's values. Nobody approves it, so they have to run already."""
     promotions = TargetPromotions.of(s.objects.other_promotions)
-    if any(changed_only_values(each, promotions) for each in map(promotions.by_uid.get, deployed) if each):
+    if any(changed_setting(promotions.by_uid.get(uid), promotions) for uid in deployed):
         return "its plan is to restore the earlier ones"
     for values in (if_read(each.observed.returning_values, None) for each in s.in_each_cluster):
         if isinstance(values, PlanProblem):
@@ -352,8 +352,12 @@ def _started_after_request(s: PartialInput, deployed: Collection[str]) -> Promot
 
 
 def is_way_out(inputs: GateInput) -> bool:
-    """Return whether the promotion removes the release, or returns to it from the deployment that replaced it."""
+    """Return whether the promotion removes the release, or undoes the deployment that replaced it or its values."""
     if not inputs.rollback:
         return inputs.removal
-    way = way_back(target_history(inputs), inputs.release)
+    history = target_history(inputs)
+    last = history.last_change()
+    is_own = last is not None and last.spec.release_ref.name == inputs.release.metadata.name
+    undoing = {last.metadata.uid} if last and is_own and changed_setting(last, history.promotions) else None
+    way = way_back(history, inputs.release, undoing=undoing)
     return way.is_direct and way.higher_than is None

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.covered_rollback import has_replaced_for_good, plans_uninstall
 from lockflight.policy.history.helm import HelmHistory
-from lockflight.policy.history.way_back import changed_only_values, release_before, way_back
+from lockflight.policy.history.way_back import Setting, changed_setting, release_before, way_back
 from lockflight.policy.releases.versions import highest_running, version_order
 
 
@@ -46,9 +46,9 @@ class LastDeployment:
         return promotion if promotion is not None and promotion.spec.action is Action.DEPLOY else None
 
     @property
-    def has_new_values(self) -> bool:
-        """Whether it has given other values to the release that ran."""
-        return self._promotion is not None and changed_only_values(self._promotion, self.history.promotions)
+    def setting(self) -> Setting | None:
+        """What it has changed, if its release ran before."""
+        return changed_setting(self._promotion, self.history.promotions)
 
     @property
     def _has_begun_to_replace(self) -> bool:
@@ -62,7 +62,7 @@ class LastDeployment:
             return promotion is not None
         plan = promotion.status.plan if promotion.status.deployed_at is None else None
         # The digest of a plan covers the deployer, but not the values from Secrets.
-        return plan is not None and (plan.digest != running.plan_digest or self.has_new_values)
+        return plan is not None and (plan.digest != running.plan_digest or self.setting is not None)
 
     @cached_property
     def earlier_releases(self) -> list[Release]:

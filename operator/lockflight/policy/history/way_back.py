@@ -7,6 +7,7 @@ soak, and sign-offs, so it could bring back what was just rolled back.
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from typing import Literal
 
 from lockflight.api.address import namespace_in
 from lockflight.api.common import LONG_AGO
@@ -21,6 +22,9 @@ from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.promotions.gate_input import BuildId, PartialInput, TargetPromotions
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters
 from lockflight.policy.releases.versions import version_order
+
+type Setting = Literal["values", "deployer"]
+"""What a promotion of the release that runs can change, and a rollback to that release restores."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,17 +251,17 @@ def deployments_under_change(s: PartialInput) -> frozenset[str]:
     return frozenset(use.promotion_uid for use in uses if not use.rollback) - rollbacks - s.request.own_uids
 
 
-def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
-    """Whether the promotion deployed the release that already ran there, with other values in any cluster."""
+def changed_setting(deployment: Promotion | None, peers: Iterable[Promotion]) -> Setting | None:
+    """Return what the promotion has changed in any cluster, if it deployed the release that already ran there."""
+    if deployment is None or deployment.spec.action is not Action.DEPLOY:
+        return None
     last = History(deployment.spec.environment_ref.name, tuple(peers)).before(deployment)
     before = last.promotion if last is not None else None
-    if before is None or deployment.spec.action is not Action.DEPLOY:
-        return False
+    if before is None or before.spec.release_ref != deployment.spec.release_ref:
+        return None
     old, new = before.status.plan, deployment.status.plan
-    if old is None or new is None or before.spec.release_ref != deployment.spec.release_ref:
-        return False
-    if namespace_in(old.namespace) != namespace_in(new.namespace):
-        return False
+    if old is None or new is None or namespace_in(old.namespace) != namespace_in(new.namespace):
+        return None
     pairs = [(before.status.plans.get(cluster), plan) for cluster, plan in deployment.status.plans.items()]
     # A promotion has no plan for a cluster in which it had nothing left to do, but the digest of one.
     skipped = {wave.cluster: wave.plan_digest for wave in before.status.waves if wave.state == "Unchanged"}
@@ -269,7 +273,17 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
         if wave.plan is not None and wave.cluster in skipped
     )
     # The digests in the plan of a rollback do not tell whether it had the environment's values.
-    return has_other_values or before.spec.action is Action.ROLLBACK
+    if has_other_values or before.spec.action is Action.ROLLBACK:
+        return "values"
+    # The digest of a plan covers its deployer, which the components only name once they have been deployed.
+    is_switch = deployment.status.deployed_at and old.digest != new.digest and _tools(before) != _tools(deployment)
+    return "deployer" if is_switch else None
+
+
+def _tools(promotion: Promotion) -> set[tuple[str, str]]:
+    status = promotion.status
+    components = (*status.components, *(each for wave in status.waves for each in wave.components))
+    return {(each.tool.type, each.tool.namespace) for each in components if each.tool}
 
 
 def _has_other_values(old: PlanStatus, new: PlanStatus) -> bool:

@@ -307,8 +307,8 @@ def _goes_back(retreat: rollbacks.Retreat, running: TargetStatus, environment: s
             f"{running.shown_version} is uninstalled from {running.namespace} as soon as all gates are open.",
             detail="Its data stays.",
         )
-    if retreat.restores_values:
-        return Line(f"{running.version} gets its earlier values in {environment} as soon as all gates are open.")
+    if what := retreat.restores:
+        return Line(f"{running.version} gets its earlier {what} in {environment} as soon as all gates are open.")
     return _replaces(retreat.release, running, environment)
 
 

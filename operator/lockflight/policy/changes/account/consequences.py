@@ -17,7 +17,6 @@ from lockflight.api.common import Tier
 from lockflight.api.consequences import MAX_MESSAGE, Consequence
 from lockflight.api.consequences import ConsequenceKind as Kind
 from lockflight.api.environment import Environment, TargetStatus
-from lockflight.api.fixes import TakenBack
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
@@ -25,12 +24,12 @@ from lockflight.policy.approvals.coverage import brings
 from lockflight.policy.common.commands import removal_flags, unhold_environment_command
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
+from lockflight.policy.history.way_back import Setting
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.fixes.acceptance import is_stopped_by
-from lockflight.policy.releases.fixes.record import losses_shown
+from lockflight.policy.releases.fixes.record import losses_shown, would_take_back
 from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.releases.services import service_of
-from lockflight.policy.releases.versions import version_order
 from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.targets.drift.routine import scaled_by_hand_in
 
@@ -84,8 +83,8 @@ class Order:
     earlier_secrets: bool = False
     also_in: Sequence[str] = ()
     """The other environments for which the same action is ordered."""
-    values_change: str | None = None
-    """Set if the last change only changed values, and covers restoring them, but this order goes back further."""
+    goes_beyond: tuple[str, Setting] | None = None
+    """The last change, if it only changed that setting and covers restoring it, but this order goes back further."""
 
     @property
     def application(self) -> str:
@@ -315,8 +314,9 @@ class _Target:
 
     def values(self) -> Iterator[Consequence]:
         order = self.order
-        if order.values_change is not None:
-            message = f"change {order.values_change} has only changed values, and restoring those needs no approval"
+        if order.goes_beyond is not None:
+            change, setting = order.goes_beyond
+            message = f"change {change} has only changed the {setting}, and undoing that needs no approval"
             command = self.around.command(f"rollback {order.application} --env {order.environment}")
             yield self._found(Kind.GOES_TOO_FAR, message, command)
         if order.action is not Action.ROLLBACK or order.current_values or self._only_values:
@@ -356,11 +356,9 @@ class _Target:
         is_rollback = order.action is Action.ROLLBACK or order.uninstalls
         if running is None or not is_rollback or self.effective.spec.tier is not Tier.PRODUCTION:
             return
-        only_values = self._only_values and not order.release.spec.adopts
-        if not (to is None or only_values or version_order(to.spec.version) < version_order(running.version)):
+        history = self.around.outcomes(order.application).history(self.around.stack, order.application, name)
+        if (taken_back := would_take_back(history, running, to, now + timedelta(seconds=1))) is None:
             return
-        at = now + timedelta(seconds=1)
-        taken_back = TakenBack(release=running.release, version=running.version, at=at, only_values=only_values or None)
         for change in self.around.open_changes():
             release = self.around.release(change.spec.release or "")
             # A release under a new name knows of the old one before the environment does.

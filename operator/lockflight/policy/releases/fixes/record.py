@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.common import ChangeType, Tier
-from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatus
 from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor, TakenBack
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release, ReleaseType
@@ -269,6 +269,15 @@ class Production:
             # Without both releases, nobody can tell which values it has changed.
             is_opaque=(only_values and not (release and earlier)) or None,
         )
+
+
+def would_take_back(history: History, running: TargetStatus, to: Release | None, at: datetime) -> TakenBack | None:
+    """Return what a rollback to a release, or an uninstall, would put on record as taken back."""
+    came = [each for each in map(_as_arrival, history.known) if each and not _is_failed_rollback(each)]
+    if not any(each.uid == running.promotion_uid or each.started_at > running.deployed_at for each in came):
+        # Its promotion was deleted.
+        came.append(Deployment(running.release, running.deployed_at, version=running.version))
+    return _taken_back_by(Deployment("", at, version=to.spec.version if to else _NOTHING, rolls_back=True), came)
 
 
 def _taken_back_by(event: Deployment | TakenBack, came: Sequence[Deployment]) -> TakenBack | None:
