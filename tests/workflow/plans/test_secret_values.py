@@ -1,8 +1,10 @@
 """Values from Secrets are applied, but never shown."""
 
 import base64
+import hashlib
 import json
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock
@@ -255,17 +257,115 @@ async def test_a_secret_whose_base64_ends_with_a_line_break_is_not_shown_as_chan
     assert "Secret app" not in plan["summary"]
 
 
-async def test_two_secret_values_with_the_same_example_are_named_as_the_cause(fake: FakeWorld) -> None:
-    def picky(job: HelmJob) -> Rendered:
-        if not password_of(job).startswith("-----"):
-            msg = "db.password is no certificate"
-            raise RenderError(msg)
-        return with_config(job, password_of(job))
-
-    draw(fake, picky)
-    for key, first, second in (("values.yaml", "ONE", "TWO"), ("values.yaml.example", "SAME", "SAME")):
-        values = {"db": {"password": f"-----{first}-----", "token": f"-----{second}-----"}}
+def with_examples(fake: FakeWorld, real: Sequence[Any], examples: Sequence[Any]) -> None:
+    """The values ``first`` and ``second``, beside a key for which the chart needs an example."""
+    for key, pair, text in (("values.yaml", real, "KEY"), ("values.yaml.example", examples, "EXAMPLE")):
+        values = {"db": {"password": f"-----{text}-----"}, "first": pair[0], "second": pair[1]}
         fake.cluster.configs["Secret", fake.stack, "db", key] = json.dumps(values).encode()
+
+
+def picky_chart(config: str = "", form: str = ".*") -> Callable[[HelmJob], Rendered]:
+    """Puts ``first`` and ``second``, which have to be of this form, into a Secret, and into the text ``config``."""
+
+    def render(job: HelmJob) -> Rendered:
+        values = {key: str(job.values[key]) for key in ("first", "second")}
+        if not password_of(job).startswith("-----") or not all(re.fullmatch(form, each) for each in values.values()):
+            msg = "a value has the wrong format"
+            raise RenderError(msg)
+        data = {key: base64.b64encode(f"db://{value}@db".encode()).decode() for key, value in values.items()}
+        own = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app"}, "data": data}
+        deployment, config_map = with_config(job, config.format(**values)).objects
+        annotations = {"checksum/secret": hashlib.sha256(json.dumps(data).encode()).hexdigest()}
+        return Rendered((deployment, {**config_map, "metadata": {"name": "app", "annotations": annotations}}, own))
+
+    return render
+
+
+async def next_summary(fake: FakeWorld, name: str) -> str:
+    await fake.change(name, "payments-1.0.0", "HelmRollback")
+    await fake.settle()
+    (plan,) = (await fake.status("ChangeRequest", name))["plans"]
+    return str(plan["summary"])
+
+
+@pytest.mark.parametrize(
+    ("real", "examples", "config", "form"),
+    [
+        pytest.param(("first-real", "second-real"), ("the-example",) * 2, "", ".*", id="shared"),
+        pytest.param(("first-real", "second-real"), ("the-example",) * 2, "{first} {second}", ".*", id="exposed"),
+        pytest.param(("<first-real>", "<second-real>"), ("<my-long-example>",) * 2, "", "<.*(real|ple)>", id="form"),
+        pytest.param(("first-real", "second-real"), ("x", "y"), "url: {first}", ".*", id="short"),
+        pytest.param(("first-real", "second-real"), ("postgres", "x"), "driver: postgres", ".*", id="plain text"),
+        pytest.param((7001, 7002), (1, 1), "", ".*", id="numbers like the replicas"),
+        pytest.param((1, 7002), (1, 2), "", ".*", id="the real value"),
+    ],
+)
+async def test_examples_are_not_mistaken_for_each_other_or_for_plain_values(
+    fake: FakeWorld, real: tuple[Any, Any], examples: tuple[Any, Any], config: str, form: str
+) -> None:
+    draw(fake, picky_chart(config, form))
+    with_examples(fake, real, examples)
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    await fake.change("first", release := await fake.release("1.0.0"))
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    await fake.approve("first")
+    await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded"
+    assert "objects" not in await next_summary(fake, "same")
+
+    with_examples(fake, (real[1], real[1]), examples)
+    changed = "ConfigMap app changed, " if "{first}" in config else ""
+    assert f"objects {changed}Secret app: first changed;" in await next_summary(fake, "rotated")
+
+
+async def test_a_shared_example_hides_no_rotation(fake: FakeWorld) -> None:
+    draw(fake, picky_chart())
+    with_examples(fake, ("both-the-same",) * 2, ("the-example",) * 2)
+    assert await fake.phase(await promoted(fake)) == "Succeeded"
+    with_examples(fake, ("first-rotated", "both-the-same"), ("the-example",) * 2)
+    await fake.advance(minutes=2)
+    assert "Secret app" in json.dumps((await fake.status("Environment", "integration"))["conditions"])
+
+
+async def digest_with(fake: FakeWorld, real: tuple[str, str]) -> str:
+    with_examples(fake, real, ("the-example",) * 2)
+    await fake.change(name := "-".join(real), "payments-1.0.0")
+    await fake.settle()
+    return str((await fake.status("ChangeRequest", name))["plans"][0]["digest"])
+
+
+@pytest.mark.parametrize(
+    ("config", "digest"),
+    [("", "1865875caaad664f"), ("{second}", "45c9a6b5ce52426a"), ("the-example", "45c9a6b5ce52426a")],
+)
+async def test_a_plan_with_a_shared_example_has_the_digest_of_earlier_versions(
+    fake: FakeWorld, config: str, digest: str
+) -> None:
+    draw(fake, picky_chart(config))
+    fake.process.deps.options = replace(fake.process.deps.options, secrets_key=b"k" * 32)
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    await fake.release("1.0.0")
+    assert (await digest_with(fake, ("one", "two")))[7:23] == digest
+    assert (await digest_with(fake, ("rotated", "two")))[7:23] == digest
+
+
+async def test_an_approval_binds_each_value_outside_of_secrets_that_shares_an_example(fake: FakeWorld) -> None:
+    draw(fake, picky_chart("{first} {second}"))
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    await fake.release("1.0.0")
+    assert len({await digest_with(fake, each) for each in (("one", "two"), ("two", "two"), ("one", "one"))}) == 3
+
+
+async def test_a_shared_example_without_a_variant_is_refused_before_the_deployment(fake: FakeWorld) -> None:
+    draw(fake, picky_chart(form="first-real|second-real|the-example|another-example"))
+    with_examples(fake, ("first-real", "second-real"), ("the-example",) * 2)
     promotion = await promoted(fake)
-    assert await fake.phase(promotion) == "RolledBack"
-    assert "give each its own example" in json.dumps(await fake.status("Promotion", promotion))
+    assert await fake.phase(promotion) == "Waiting"
+    shown = await everything(fake)
+    assert "values.yaml/first and Secret db key values.yaml/second" in shown
+    assert "give each its own example" in shown
+
+    with_examples(fake, ("first-real", "second-real"), ("the-example", "another-example"))
+    await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded"

@@ -25,6 +25,7 @@ from lockflight.policy.plans.model import Plan, PlannedComponent, PlannedStep, P
 from lockflight.policy.plans.same_text import without_times
 from lockflight.policy.plans.values.stand_ins import (
     NO_STAND_INS,
+    FirstChoice,
     StandIns,
     exposed_secrets_digest,
     mask_stand_ins,
@@ -50,13 +51,14 @@ def component_plan(  # noqa: PLR0913
     names: Sequence[str] = (),
     cluster: ClusterScope = NOTHING_CLUSTER_SCOPED,
     stand_ins: StandIns = NO_STAND_INS,
+    first: FirstChoice | None = None,
     key: bytes = b"",
 ) -> PlannedComponent | PlanProblem:
     """Return the plan of one component. ``values`` contain no secrets; ``objects`` are the rendered chart.
 
     If the chart renders differently each time (``unstable``), ``names`` are the objects that it always renders. It was
     rendered with placeholders (``stand_ins``) for secret values. If one ends up outside of a Secret, the plan contains
-    a digest of the real value, keyed with ``key``.
+    a digest of the real value, keyed with ``key``. If some are variants, the digest is of their ``first`` choice.
     """
     checks = (
         _not_allowed_in_cluster(objects, name, cluster),
@@ -74,9 +76,11 @@ def component_plan(  # noqa: PLR0913
     try:
         values_digest = canonical_digest(values)
         public = [without_secret_data(obj) for obj in objects]
-        leaked = exposed_secrets_digest(public, stand_ins, key)
+        first = first and first._replace(objects=[without_secret_data(obj) for obj in first.objects])
+        leaked = exposed_secrets_digest(public, stand_ins, key, first)
+        bound = first.objects if first else public
         # A chart that renders differently each time is bound by its chart, its values, and the names of its objects.
-        stable = without_times([*public, leaked] if leaked else public)
+        stable = without_times([*bound, leaked] if leaked else bound)
         manifest = canonical_digest(["unstable", *names] if unstable else stable)
     except ValueError as error:
         return PlanProblem(reasons.NOT_CANONICAL, f"component {name}: {error}", final=True)

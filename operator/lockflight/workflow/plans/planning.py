@@ -6,10 +6,11 @@ plan can be shown to approvers. Plans are cached under a digest of all their inp
 
 import asyncio
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from functools import reduce
+from functools import partial, reduce
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -28,11 +29,12 @@ from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.images import BY_DIGEST, PlannedImages, images_of
 from lockflight.policy.plans.model import DataUse, Plan, PlannedComponent, PlanProblem, Revision
-from lockflight.policy.plans.renderings import Renderings
+from lockflight.policy.plans.renderings import Objects, Renderings
 from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.plans.values.merging import MergedValues, ValuesSourceError, merge_layers, missing_overlay
 from lockflight.policy.plans.values.secret_values import secret_paths
-from lockflight.policy.plans.values.stand_ins import StandIns
+from lockflight.policy.plans.values.stand_ins import FirstChoice, Scalar, StandIns, Use
+from lockflight.policy.plans.values.variants import is_rendered_alike, shared_example, variants_of
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.deployers.artifact import unsupported_services, unsupported_values
 from lockflight.policy.targets.deployers.leaks import other_examples
@@ -63,6 +65,8 @@ CHART_UNAVAILABLE: Final = (
     reasons.REGISTRY_REFUSED,
     reasons.CACHE_FULL,
 )
+_MAX_ATTEMPTS: Final = 64
+"""How often the charts of one plan are rendered with variants of stand-ins."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,25 +270,19 @@ async def _render(
     charts: Mapping[str, PulledChart],
     examples: Mapping[str, Any],
 ) -> _Rendered:
-    release, parts, stand_ins = inputs.release, inputs.parts, StandIns()
+    release, parts = inputs.release, inputs.parts
     # Approvals bind to masked values, so that a rotated Secret needs no new approval.
     public = inputs.values(Source.masked)
-    values = inputs.values(
-        lambda s: stand_ins.replace(s.values, s.name, examples.get(s.name)) if s.secret else s.values
-    )
-    jobs: list[HelmJob] = []
-    rendered: list[Renderings] = []
-    apis: frozenset[str] = frozenset()
-    for part in parts:
-        job = render_job(release, part, charts[part.name], values[part.name].values, inputs.target, apis)
-        jobs.append(replace(job, by_tool=inputs.tool is not None))
-        try:
-            rendered.append(await render_all(deps, jobs[-1]))
-            apis |= defined_apis(rendered[-1].objects)
-        except RenderError as error:
-            raise RenderError(f"component {part.name}: {rendering.shown_error(error, job, stand_ins)}") from None
-    unsupported = await _find_unsupported(deps, inputs, jobs, rendered, stand_ins, examples)
-    named_images = {image for each in rendered for obj in each.objects for image in images_of(obj)}
+    attempt = partial(_attempt, deps, inputs, charts, examples)
+    first = await attempt({})
+    best = await _with_variants(first, attempt)
+    stand_ins, rendered = best.stand_ins, best.rendered
+    # A rollback would otherwise bring back old passwords.
+    is_rollback = any(each.is_complete for each in inputs.given.values())
+    if not is_rollback and (shared := await asyncio.to_thread(shared_example, stand_ins, best.objects)):
+        raise _ProblemError(shared)
+    unsupported = await _find_unsupported(deps, inputs, best.jobs, rendered, stand_ins, examples)
+    named_images = {image for obj in best.objects for image in images_of(obj)}
     public_images = (image for image in named_images if not stand_ins.within(image))
     # A tag may have moved since the pods of an adopted release were started, so its digest would be a guess.
     kept_images = named_images if release.spec.adopts else inputs.kept_images
@@ -301,11 +299,76 @@ async def _render(
             target=inputs.target,
             cluster=inputs.cluster,
             stand_ins=stand_ins,
+            first=None
+            if best is first
+            else FirstChoice(chosen.with_images(images.references).objects, first.stand_ins),
             key=deps.digest_key,
         )
-        for part, renderings in zip(parts, rendered, strict=True)
+        for part, renderings, chosen in zip(parts, rendered, first.rendered, strict=True)
     ]
-    return _Rendered(planned_parts, values, stand_ins, images, unsupported)
+    return _Rendered(planned_parts, best.values, stand_ins, images, unsupported)
+
+
+@dataclass(frozen=True, slots=True)
+class _Attempt:
+    """The charts of all components, rendered with one set of stand-ins."""
+
+    stand_ins: StandIns
+    values: Mapping[str, MergedValues]
+    jobs: Sequence[HelmJob]
+    rendered: Sequence[Renderings]
+
+    @property
+    def objects(self) -> Objects:
+        """Those of all components."""
+        return [obj for each in self.rendered for obj in each.objects]
+
+
+async def _attempt(
+    deps: Deps,
+    inputs: _PlanInputs,
+    charts: Mapping[str, PulledChart],
+    examples: Mapping[str, Any],
+    variants: Mapping[Use, Scalar],
+) -> _Attempt:
+    stand_ins = StandIns(variants=variants)
+    values = inputs.values(
+        lambda s: stand_ins.replace(s.values, s.name, examples.get(s.name)) if s.secret else s.values
+    )
+    jobs: list[HelmJob] = []
+    rendered: list[Renderings] = []
+    apis: frozenset[str] = frozenset()
+    for part in inputs.parts:
+        job = render_job(inputs.release, part, charts[part.name], values[part.name].values, inputs.target, apis)
+        jobs.append(replace(job, by_tool=inputs.tool is not None))
+        try:
+            rendered.append(await render_all(deps, jobs[-1]))
+            apis |= defined_apis(rendered[-1].objects)
+        except RenderError as error:
+            raise RenderError(f"component {part.name}: {rendering.shown_error(error, job, stand_ins)}") from None
+    return _Attempt(stand_ins, values, jobs, rendered)
+
+
+async def _with_variants(first: _Attempt, attempt: Callable[[Mapping[Use, Scalar]], Awaitable[_Attempt]]) -> _Attempt:
+    """Return the attempt with the variants that the charts take. If they refuse some, each half is tried by itself."""
+    untried = await asyncio.to_thread(variants_of, first.stand_ins, first.objects) if first.stand_ins else {}
+    best, groups = first, [list(untried)] if untried else []
+    for _ in range(_MAX_ATTEMPTS):
+        if not groups:
+            break
+        group = groups.pop()
+        variants = {**best.stand_ins.variants, **{use: untried[use][0] for use in group}}
+        with suppress(RenderError):
+            varied = await attempt(variants)
+            if await asyncio.to_thread(is_rendered_alike, first.rendered, varied.rendered, variants):
+                best = varied
+                continue
+        if half := len(group) // 2:
+            groups += (group[half:], group[:half])
+        elif others := untried[group[0]][1:]:
+            untried[group[0]] = others
+            groups.append(group)
+    return best
 
 
 async def _find_unsupported(

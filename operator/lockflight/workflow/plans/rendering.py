@@ -25,7 +25,13 @@ from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.plans.values.generated import generated_keys, merged
 from lockflight.policy.plans.values.merging import MergedValues, ValuesSourceError, how_to_create, parse_source
 from lockflight.policy.plans.values.secrecy import hide_secrets, quoted_forms, secrets_among
-from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, mask_stand_ins, restore_secrets
+from lockflight.policy.plans.values.stand_ins import (
+    FirstChoice,
+    SecretsRepeatedError,
+    StandIns,
+    mask_stand_ins,
+    restore_secrets,
+)
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.drift.facts import is_test_hook
 from lockflight.policy.targets.drift.manifest_comparison import affects_pods
@@ -82,6 +88,7 @@ def plan_part(  # noqa: PLR0913
     target: str,
     cluster: ClusterScope,
     stand_ins: StandIns,
+    first: FirstChoice | None,
     key: bytes,
 ) -> PlannedPart:
     """Plan a component that was rendered with ``stand_ins``. Slow: call it in a thread."""
@@ -99,6 +106,7 @@ def plan_part(  # noqa: PLR0913
         names=[*random_names(*rendered.install), *random_names(*rendered.upgrade)] if is_random else (),
         cluster=cluster,
         stand_ins=stand_ins,
+        first=first,
         key=key,
     )
     if isinstance(component, PlanProblem):

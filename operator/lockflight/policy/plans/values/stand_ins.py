@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, quote_plus
 
 from lockflight.policy.common.digests import canonical_digest
@@ -23,7 +23,7 @@ from lockflight.policy.plans.manifests import secret_bytes
 CHECKSUM: Final = "checksum/"
 """Prefix of the annotations with which charts restart pods when a ConfigMap or Secret changed."""
 
-_SHORTEST: Final = 8
+SHORTEST: Final = 8
 """Shorter texts are not replaced, because they could also occur by chance."""
 _INDENT: Final = re.compile(r"[ -]*")
 _INT_FROM, _INTS = 20_000, 12_000
@@ -37,13 +37,23 @@ class SecretsRepeatedError(ValueError):
     """A chart repeats secret values so often that they would fill the memory."""
 
 
+class Use(NamedTuple):
+    """A secret value, where it comes from, and the first choice of a stand-in: its example, or a generated one."""
+
+    source: str
+    secret: Scalar
+    first: Scalar
+
+
 @dataclass(frozen=True)
 class StandIns:
     """Maps each stand-in to the secret value that it replaces."""
 
     values: dict[Scalar, Scalar] = field(default_factory=dict)
-    shared: set[Scalar] = field(default_factory=set)
-    """The examples that were given for several different values. They stand for the last of those."""
+    variants: Mapping[Use, Scalar] = field(default_factory=dict)
+    """The stand-ins to take in place of first choices that could be mistaken."""
+    uses: dict[Scalar, list[Use]] = field(default_factory=dict)
+    """By first choice: the values that it was chosen for."""
 
     def __bool__(self) -> bool:
         return bool(self.values)
@@ -61,26 +71,28 @@ class StandIns:
             return [self.replace(member, f"{source}/{n}", members[n]) for n, member in enumerate(value)]
         if value is None or value == "" or isinstance(value, bool):
             return value
-        stand_in = example if type(example) is type(value) and example != "" else self._stand_in_for(value, source)
-        if stand_in == example and self.values.get(stand_in, value) != value:
-            self.shared.add(stand_in)
+        first = example if type(example) is type(value) and example != "" else self.generate(value, source)
+        if (use := Use(source, value, first)) not in self.uses.setdefault(first, []):
+            self.uses[first].append(use)
+        stand_in = self.variants.get(use, first)
         self.values[stand_in] = value
         return stand_in
 
-    def _stand_in_for(self, value: Scalar, source: str) -> Scalar:
+    def generate(self, value: Scalar, source: str) -> Scalar:
+        """A stand-in of the same type as ``value``."""
         seed = hashlib.sha256(source.encode())
         if isinstance(value, str):
             # 32 characters that are a name, a hexadecimal number and Base64, as far as charts look.
             return f"a{seed.hexdigest()[:31]}"
         number = _INT_FROM + int.from_bytes(seed.digest()[:4], "big") % _INTS
-        while number in self.values or number + 0.5 in self.values:
+        while number in self.uses or number + 0.5 in self.uses:
             number += 1
         return number if isinstance(value, int) else number + 0.5
 
     @cached_property
     def pattern(self) -> re.Pattern[str]:
         """Matches the stand-ins in a text, longest first."""
-        texts = sorted((s for s in self.values if isinstance(s, str) and len(s) >= _SHORTEST), key=len, reverse=True)
+        texts = sorted((s for s in self.values if isinstance(s, str) and len(s) >= SHORTEST), key=len, reverse=True)
         numbers = [str(number) for number in self.values if not isinstance(number, str)]
         parts = [*map(re.escape, texts), *(rf"(?<![0-9.]){re.escape(number)}(?![0-9])" for number in numbers)]
         return re.compile("|".join(parts) or r"(?!)")
@@ -99,21 +111,41 @@ class StandIns:
 NO_STAND_INS: Final = StandIns()
 
 
-def exposed_secrets_digest(objects: Sequence[Mapping[str, Any]], stand_ins: StandIns, key: bytes) -> str:
-    """A keyed digest of the secret values used in ``objects`` outside of Secrets; empty if there are none."""
-    if not stand_ins:
+class FirstChoice(NamedTuple):
+    """Objects as they are rendered without variants, and their stand-ins. Approvals bind to these."""
+
+    objects: Sequence[Mapping[str, Any]]
+    stand_ins: StandIns
+
+
+def exposed_secrets_digest(
+    objects: Sequence[Mapping[str, Any]], stand_ins: StandIns, key: bytes, first: FirstChoice | None = None
+) -> str:
+    """A keyed digest of the secret values used in ``objects`` outside of Secrets; empty if there are none.
+
+    A variant only counts for a value that its ``first`` choice does not cover.
+    """
+    exposed = _exposed(objects, stand_ins)
+    if first is not None:
+        varied, exposed = exposed, _exposed(*first)
+        for use, variant in stand_ins.variants.items():
+            if str(variant) in varied and use.secret not in (use.first, exposed.get(str(use.first))):
+                exposed[str(variant)] = use.secret
+    if not exposed:
         return ""
+    return "hmac-sha256:" + hmac.new(key, canonical_digest(exposed).encode(), hashlib.sha256).hexdigest()
+
+
+def _exposed(objects: Sequence[Mapping[str, Any]], stand_ins: StandIns) -> dict[str, Any]:
     exposed: dict[str, Any] = {}
-    for value in scalars(objects):
+    for value in scalars(objects) if stand_ins else ():
         if not isinstance(value, str):
             exposed |= {str(value): stand_ins.values[value]} if value in stand_ins.values else {}
         elif value in stand_ins.values:
             exposed[value] = stand_ins.values[value]
         else:
             exposed |= {each: stand_ins.secret(each) for each in stand_ins.pattern.findall(value)}
-    if not exposed:
-        return ""
-    return "hmac-sha256:" + hmac.new(key, canonical_digest(exposed).encode(), hashlib.sha256).hexdigest()
+    return exposed
 
 
 def scalars(value: Any) -> Iterator[Any]:

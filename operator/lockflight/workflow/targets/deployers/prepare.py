@@ -127,10 +127,9 @@ def _part(run: PlannedRun, component: PlannedComponent) -> ChartComponent:
 
 def _depends_on_secret(run: PlannedRun, planned: Objects, real: Objects) -> str | None:
     field = find_unapproved_difference(planned, real, run.planned.stand_ins)
-    examples = ". If secret values share an example, give each its own example" if run.planned.stand_ins.shared else ""
     return field and (
         f"it differs from the plan: {field}, depends on a value from a Secret but does not contain it. "
-        f"Move values that control what the chart renders to a ConfigMap{examples}"
+        "Move values that control what the chart renders to a ConfigMap"
     )
 
 
