@@ -152,6 +152,21 @@ def test_secrets_are_restored_inside_base64() -> None:
     assert restore_secrets([secret(url=f"me:{values['password']}")], stand_ins) == [secret(url=f"me:{PASSWORD}")]
 
 
+def test_a_value_that_is_given_in_base64_is_restored() -> None:
+    real = secret(password=PASSWORD)
+    values, stand_ins = planned(**real["data"])
+    assert restore_secrets([{**real, "data": values}], stand_ins) == [real]
+
+
+def test_the_login_of_a_pull_secret_is_restored() -> None:
+    def pull_secrets(password: str) -> list[dict[str, Any]]:
+        login = json.dumps({"registry.example": {"auth": base64.b64encode(f"me:{password}".encode()).decode()}})
+        return [secret(config=login), {"kind": "Secret", "stringData": {"config": login}}]
+
+    values, stand_ins = planned(password=PASSWORD)
+    assert restore_secrets(pull_secrets(values["password"]), stand_ins) == pull_secrets(PASSWORD)
+
+
 def test_repeated_large_secrets_are_limited() -> None:
     values, stand_ins = planned(key="x" * 100_000)
     with pytest.raises(SecretsRepeatedError):

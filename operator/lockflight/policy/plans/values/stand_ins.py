@@ -10,9 +10,10 @@ import hashlib
 import hmac
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote, quote_plus
 
@@ -26,6 +27,7 @@ CHECKSUM: Final = "checksum/"
 SHORTEST: Final = 8
 """Shorter texts are not replaced, because they could also occur by chance."""
 _INDENT: Final = re.compile(r"[ -]*")
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/]{11,}={0,2}")
 _INT_FROM, _INTS = 20_000, 12_000
 _MAX_RESTORED: Final = 64 * 1_048_576
 """So many characters of secret values are put back into one rendering: a chart may repeat one without end."""
@@ -183,7 +185,9 @@ class _Restorer:
         if isinstance(value, Mapping):
             restored = {self.restore(key): self.restore(member) for key, member in value.items()}
             if value.get("kind") == "Secret" and isinstance(value.get("data"), Mapping):
-                restored["data"] = {key: self._encoded(text) for key, text in value["data"].items()}
+                restored["data"] = {key: self._data(text) for key, text in value["data"].items()}
+            if value.get("kind") == "Secret" and isinstance(value.get("stringData"), Mapping):
+                restored["stringData"] = {key: self._inner(text) for key, text in restored["stringData"].items()}
             return restored
         if isinstance(value, list | tuple):
             return [self.restore(member) for member in value]
@@ -200,15 +204,24 @@ class _Restorer:
             raise SecretsRepeatedError
         return text
 
-    def _encoded(self, text: Any) -> Any:
-        """Data of a Secret: the value is restored inside of its Base64."""
-        if (data := secret_bytes(str(text))) is None:
-            return text
-        try:
-            decoded = data.decode()
-        except UnicodeDecodeError:
-            return text
-        return base64.b64encode(str(self.restore(decoded)).encode()).decode()
+    def _data(self, text: Any) -> Any:
+        """A value in the data of a Secret. The chart either encodes it, or expects a secret value in Base64."""
+        if isinstance(text, str) and text.strip() in self._stand_ins.values:
+            return self._stand_ins.values[text.strip()]
+        return _in_base64(text, lambda decoded: self._inner(str(self.restore(decoded))))
+
+    def _inner(self, text: Any) -> Any:
+        """A text of a Secret with its parts in Base64 restored, such as the login in a pull secret."""
+        restore = partial(self._stand_ins.pattern.sub, self._secret)
+        return _BASE64.sub(lambda part: _in_base64(part[0], restore), text) if isinstance(text, str) else text
+
+
+def _in_base64(text: Any, change: Callable[[str], str]) -> Any:
+    """Change the text that ``text`` encodes, if it encodes one."""
+    with suppress(UnicodeDecodeError):
+        if (data := secret_bytes(str(text))) and (changed := change(data.decode()).encode()) != data:
+            return base64.b64encode(changed).decode()
+    return text
 
 
 def find_unapproved_difference(
