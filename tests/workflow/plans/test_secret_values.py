@@ -357,6 +357,17 @@ async def test_an_approval_binds_each_value_outside_of_secrets_that_shares_an_ex
     assert len({await digest_with(fake, each) for each in (("one", "two"), ("two", "two"), ("one", "one"))}) == 3
 
 
+async def test_an_unused_value_may_share_an_example_that_has_no_variant(fake: FakeWorld) -> None:
+    draw(fake, picky_chart("{first}", form="first-real|second-real|the-example|another-example"))
+    with_examples(fake, ("first-real", "second-real"), ("the-example", "another-example"))
+    for key in ("values.yaml", "values.yaml.example"):
+        place = "Secret", fake.stack, "db", key
+        fake.cluster.configs[place] = json.dumps(
+            json.loads(fake.cluster.configs[place]) | {"z": "the-example"}
+        ).encode()
+    assert await fake.phase(await promoted(fake)) == "Succeeded"
+
+
 async def test_a_shared_example_without_a_variant_is_refused_before_the_deployment(fake: FakeWorld) -> None:
     draw(fake, picky_chart(form="first-real|second-real|the-example|another-example"))
     with_examples(fake, ("first-real", "second-real"), ("the-example",) * 2)

@@ -36,16 +36,13 @@ _CHANGED: Final = 4
 
 def variants_of(stand_ins: StandIns, objects: Objects) -> dict[Use, list[Scalar]]:
     """For each stand-in in ``objects`` that could be mistaken: the variants to try, best first."""
-    uses = [use for each in stand_ins.uses.values() for use in each]
-    doubtful = [use for use in uses if use.first != StandIns().generate(use.secret, use.source) or _is_number(use)]
-    doubtful += (use for each in _shared(stand_ins) for use in each if use not in doubtful)
+    shared = {each[0].first for each in _shared(stand_ins)}
+    uses = (use for each in stand_ins.uses.values() for use in each)
+    doubtful = [use for use in uses if use.first in shared or _may_be_mistaken(use, objects)]
     if not doubtful:
         return {}
     text, taken, found = json.dumps(objects), StandIns(uses=dict(stand_ins.uses)), dict[Use, list[Scalar]]()
     for use in doubtful:
-        # An example that is the real value is right however a chart transforms it, unless gates mistake a name for it.
-        if use.first == use.secret and not _is_in_names(StandIns({use.first: use.secret}), objects):
-            continue
         for variant in _variants(use, taken):
             if variant not in taken.uses and str(variant) not in text:
                 taken.uses[variant] = []
@@ -53,18 +50,18 @@ def variants_of(stand_ins: StandIns, objects: Objects) -> dict[Use, list[Scalar]
     return found
 
 
-def _is_in_names(one: StandIns, objects: Objects) -> bool:
+def _may_be_mistaken(use: Use, objects: Objects) -> bool:
+    if use.first != use.secret:
+        return not isinstance(use.first, str) or use.first != StandIns().generate(use.secret, use.source)
+    # An example that is the real value is right however a chart transforms it, unless gates mistake a name for it.
+    one = StandIns({use.first: use.secret})
     return bool(secret_used_by_gates(objects, one)) or any(one.within(each.ref.name) for each in data_uses("", objects))
-
-
-def _is_number(use: Use) -> bool:
-    return not isinstance(use.first, str)
 
 
 def _variants(use: Use, taken: StandIns) -> Iterator[Scalar]:
     """A generated stand-in in place of a short one, then the same with other characters at the end or in the middle."""
     text, seed = str(use.first), f"variant {taken.uses[use.first].index(use)} of {use.source}"
-    if len(text) < SHORTEST or _is_number(use):
+    if len(text) < SHORTEST or not isinstance(use.first, str):
         yield taken.generate(use.secret, seed)
     if isinstance(use.first, float):
         return
@@ -108,8 +105,8 @@ def shared_example(stand_ins: StandIns, objects: Objects) -> PlanProblem | None:
 
 
 def _shared(stand_ins: StandIns) -> Iterator[list[Use]]:
-    """The uses of each stand-in that stands for different values."""
+    """For each stand-in that stands for different values: a use of each of them."""
     for each in stand_ins.uses.values():
-        unvaried = [use for use in each if use not in stand_ins.variants]
-        if len({use.secret for use in unvaried}) > 1:
-            yield unvaried
+        by_secret = {use.secret: use for use in each if use not in stand_ins.variants}
+        if len(by_secret) > 1:
+            yield list(by_secret.values())
