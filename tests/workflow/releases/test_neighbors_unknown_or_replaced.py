@@ -4,7 +4,7 @@ from copy import deepcopy
 
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.promotions.test_removing import removal
-from tests.workflow.releases.test_neighbors_in_rare_states import two_components, uninstall_a_component
+from tests.workflow.releases.test_neighbors_in_rare_states import say, two_components, uninstall_a_component
 from tests.workflow.releases.test_requires import NEEDS, brought, ledger
 from tests.workflow.targets.test_clusters import THERE
 from tests.workflow.world import FakeWorld
@@ -47,6 +47,8 @@ async def test_what_went_live_after_the_backup_keeps_what_it_requires() -> None:
     assert await hub.gate(await removal(hub, "ledger-1.2.0", "production"), "Requires") == "RequiredByDependent"
     fits = await brought(hub, await ledger(hub, "1.3.0"), "production")
     assert await hub.gate(fits, "Requires") == "NotTestedTogether"
+    said = await say(hub, "remove ledger --env production --reason Unused --assessment Small")
+    assert "payments-1.2.0 may run in production and requires ledger" in said
 
 
 async def test_nothing_is_recorded_as_verified_beside_what_was_uninstalled_by_hand(fake: FakeWorld) -> None:

@@ -116,7 +116,10 @@ def read_builds(app: Session, namespace: str | None, scope: Scope | None, known:
     if scope is None:
         return builds
     known = tuple(known)
-    applications = _names_of_service(scope.subject, [each for each in known if isinstance(each, Environment)])
+    environments = [each for each in known if isinstance(each, Environment)]
+    applications = _names_of_service(scope.subject, environments)
+    # Of an unknown application, a past build may run.
+    applications |= {row.application for each in environments for row in each.status.unknown_targets or ()}
     applications |= {each.metadata.labels[PAST_OF_LABEL] for each in builds if has_returned(each.metadata)}
     builds = _with_past_builds(app, namespace, builds, applications)
     # The promotions of a deleted release may be past, and then nothing is missing.

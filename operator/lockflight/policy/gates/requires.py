@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
-from lockflight.api.next_steps import NextStep, StepObject
+from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Release
@@ -24,7 +24,7 @@ from lockflight.policy.calendar.on_train import describe_stop, place_of
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.covered_rollback import undoes_installation
-from lockflight.policy.common.commands import create_release_command, remove_command
+from lockflight.policy.common.commands import create_release_command
 from lockflight.policy.common.gate_steps import abort_step, in_progress, team_repairs, wait_until
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import Bearing, Gate
@@ -33,7 +33,7 @@ from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.queue import creation_order
 from lockflight.policy.releases.build_steps import fixed_version, promote_to, with_steps_of
-from lockflight.policy.releases.related_applications import accepts, required_version
+from lockflight.policy.releases.dependents import Dependent, accepts, broken_by, dependents_in, required_version
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.releases.routes.replacement import current_train
 from lockflight.policy.releases.routes.route import route_of
@@ -54,6 +54,7 @@ class _Problem(NamedTuple):
     neighbor: RelatedApplication
     reason: str
     message: str
+    dependent: Dependent | None = None
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -110,7 +111,9 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
 
     It prefers a promotion that is under way, then the fitting release that has come furthest, then a new version.
     """
-    (n, reason, message), request, own = problem, inputs.request, inputs.release
+    (n, reason, message, dependent), request, own = problem, inputs.request, inputs.release
+    if dependent is not None and dependent.left_in:
+        return _until_removed(inputs, n, dependent, reason, message)
 
     def fits(other: Release) -> bool:
         return is_compatible(other) and _can_go_first(other, inputs)
@@ -159,7 +162,7 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
 
 def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: Sequence[Release]) -> Verdict:
     """Ask the other team for a new version. The ``compatible`` releases would fit, but wait for this one."""
-    (n, reason, message), request = problem, inputs.request
+    (n, reason, message, _), request = problem, inputs.request
     what = f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
     # Only its name still tells the application of a deleted release.
     orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not each.status.has_ended)
@@ -237,17 +240,26 @@ def _in_place(n: RelatedApplication) -> Iterator[Release]:
     return filter(None, (n.release, *deploying))
 
 
+def _broken(inputs: GateInput, n: RelatedApplication) -> list[Dependent]:
+    """What the promotion would break of the neighbor. Helm's storage, not the status, says what runs in its target."""
+    application, unknown = inputs.release.spec.application, [n.application] if n.problem else []
+    running = (Dependent(each, application) for each in _in_place(n))
+    others = dependents_in(inputs.environment, application, n.releases.values(), (), unknown)
+    coming = (Dependent(each, application) for _, each in n.pending_releases if inputs.removal)
+    return broken_by(None if inputs.removal else inputs.release, (*running, *others, *coming))
+
+
 def _mismatches(inputs: GateInput) -> Iterator[str]:
     """The requirements between this release and its neighbors that do not hold, without advice."""
-    for neighbor in inputs.observed.related_applications.values():
-        for other in _in_place(neighbor):
-            for requiring, required in ((inputs.release, other), (other, inputs.release)):
-                allowed = required_version(requiring, required.spec.application)
-                if allowed is not None and not in_version_range(required.spec.version, allowed):
-                    yield (
-                        f"{requiring.metadata.name} requires {required.spec.application} {allowed}, but runs beside "
-                        f"{required.spec.version} in {inputs.effective.name}"
-                    )
+    own = inputs.release
+    for n in inputs.observed.related_applications.values():
+        pairs = [(own, other) for other in _in_place(n) if not accepts(own, n.application, other)]
+        for requiring, required in (*pairs, *((each.release, own) for each in _broken(inputs, n))):
+            name = required.spec.application
+            yield (
+                f"{requiring.metadata.name} requires {name} {required_version(requiring, name)}, but runs beside "
+                f"{required.spec.version} in {inputs.effective.name}"
+            )
 
 
 def _describe_met_requirements(inputs: GateInput) -> str:
@@ -288,79 +300,46 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication) -> _Problem | N
 
 def _check_removal(inputs: GateInput, now: datetime) -> Verdict:
     """Wait while others require the application. Rolling back a first deployment is urgent, and only warns."""
-    required = _required_by_others(inputs, now)
-    if required is None:
+    problems = (_broken_dependent(inputs, n) for n in inputs.observed.related_applications.values())
+    if (problem := next(filter(None, problems), None)) is None:
         return passed(f"no other application here requires {inputs.release.spec.application}")
-    return passed(required.message, reasons.REQUIREMENT_IGNORED) if undoes_installation(inputs, now) else required
+    n, reason, message, dependent = problem
+    if undoes_installation(inputs, now):
+        return passed(message, reasons.REQUIREMENT_IGNORED)
+    verdict = _until_removed(inputs, n, dependent, reason, message) if dependent else _closed(inputs, problem, now)
+    return replace(verdict, retry_at=now + RECHECK_INTERVAL)
 
 
-def _required_by_others(inputs: GateInput, now: datetime) -> Verdict | None:
-    """Return a verdict if another application, running or on its way here, requires the one to remove."""
-    application = inputs.release.spec.application
-    for n in inputs.observed.related_applications.values():
-        for release in (*([n.release] if n.release else []), *(release for _, release in n.pending_releases)):
-            allowed = required_version(release, application)
-            if allowed is not None:
-                message = (
-                    f"{release.metadata.name}, which runs in {inputs.effective.name} or is being promoted there, "
-                    f"requires {application} {allowed}: first remove {n.application}, or promote a release of it "
-                    f"that does not require {application}"
-                )
-                first = _removing_dependent(inputs, n, release)
-                verdict = waiting(reasons.REQUIRED_BY_DEPENDENT, message, first, retry_at=now + RECHECK_INTERVAL)
-                removals = (
-                    each for each in n.promotions if each.spec.action is Action.REMOVE and not each.status.has_ended
-                )
-                return verdict.behind(*removals)
-        if (unknown := _unknown_dependent(inputs, n, None)) is not None:
-            return replace(_closed(inputs, unknown, now), retry_at=now + RECHECK_INTERVAL)
-    return None
-
-
-def _removing_dependent(inputs: GateInput, n: RelatedApplication, dependent: Release) -> NextStep:
-    request = inputs.request
-    if dependent is n.release:
-        is_controlled = inputs.effective.spec.change_control is not None
-        command = remove_command(request.stack, n.application, request.environment, raises_change=is_controlled)
-        return team_repairs(request, f"first remove {n.application}, which requires it", command)
-    name = next(name for name, each in n.pending_releases if each is dependent)
-    return abort_step(request, name, f"first abort {name}, whose release requires it")
+def _until_removed(
+    inputs: GateInput, n: RelatedApplication, dependent: Dependent, reason: str, message: str
+) -> Verdict:
+    """Wait until the dependent is removed, or no longer on its way here."""
+    request, what = inputs.request, f"the copy of {n.application}" if dependent.left_in else n.application
+    command = dependent.removal(request.environment, raises_change=inputs.effective.spec.change_control is not None)
+    first = team_repairs(request, f"first remove {what}, which requires it", command)
+    coming = next((name for name, each in n.pending_releases if each is dependent.release), None)
+    if coming and dependent.release is not n.release and not dependent.left_in:
+        first = abort_step(request, coming, f"first abort {coming}, whose release requires it")
+    removals = (each for each in n.promotions if each.spec.action is Action.REMOVE and not each.status.has_ended)
+    return waiting(reason, message, first).behind(*removals)
 
 
 def _broken_dependent(inputs: GateInput, n: RelatedApplication) -> _Problem | None:
-    """Return the problem if an application that runs or is being deployed here does not accept this version."""
-    application, version = inputs.release.spec.application, inputs.release.spec.version
-    for release in _in_place(n):
-        allowed = required_version(release, application)
-        if allowed is not None and not in_version_range(version, allowed):
-            message = (
-                f"{release.metadata.name} runs in {inputs.effective.name} and requires {application} {allowed}, which "
-                f"excludes {version}"
-            )
-            return _Problem(n, reasons.BREAKS_DEPENDENT, message)
-    return _unknown_dependent(inputs, n, inputs.release)
-
-
-def _unknown_dependent(inputs: GateInput, n: RelatedApplication, own: Release | None) -> _Problem | None:
-    """Return the problem if it is unknown which release of ``n`` runs, and one that may would not accept ``own``.
-
-    None stands for a removal. Releases below the lowest one that the environment lists are taken to be gone.
-    """
-    if not n.problem:
+    """Return the problem if the neighbor does not accept this version, or requires what is to be removed."""
+    if (broken := next(iter(_broken(inputs, n)), None)) is None:
         return None
-    application = inputs.release.spec.application
-    listed = [each.version for each in inputs.environment.targets_of(n.application)]
-    if (unknown := inputs.environment.unknown_target(n.application)) is not None and unknown.last_started:
-        listed.append(unknown.last_started)
-    lowest = min(map(version_order, listed), default=None)
-    possible = (each for each in n.releases.values() if lowest is None or version_order(each.spec.version) >= lowest)
-    if (refusing := next((each for each in possible if not accepts(each, application, own)), None)) is None:
-        return None
-    message = (
-        f"{refusing.metadata.name} requires {application} {required_version(refusing, application)}, and it cannot be "
-        f"determined whether it runs here: {n.problem}"
-    )
-    return _Problem(n, reasons.CANNOT_EVALUATE, message)
+    own, text = inputs.release.spec, broken.describe(inputs.effective.name)
+    if not broken.is_certain:
+        return _Problem(n, reasons.CANNOT_EVALUATE, f"{text}, but it cannot be determined what runs: {n.problem}")
+    if not inputs.removal:
+        return _Problem(n, reasons.BREAKS_DEPENDENT, f"{text}, which excludes {own.version}", broken)
+    if not broken.left_in:
+        text = (
+            f"{broken.release.metadata.name}, which runs in {inputs.effective.name} or is being promoted there, "
+            f"requires {own.application} {required_version(broken.release, own.application)}: first remove "
+            f"{n.application}, or promote a release of it that does not require {own.application}"
+        )
+    return _Problem(n, reasons.REQUIRED_BY_DEPENDENT, text, broken)
 
 
 def _untested_combination(inputs: GateInput) -> Verdict | None:

@@ -21,6 +21,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, waiting
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.releases.build_steps import fixed_version, promote_to, unhold_step
+from lockflight.policy.releases.dependents import Dependent, accepts, broken_by
 from lockflight.policy.releases.groups import (
     Companion,
     Companions,
@@ -29,10 +30,8 @@ from lockflight.policy.releases.groups import (
     has_opened,
     opening_time,
 )
-from lockflight.policy.releases.related_applications import required_version
 from lockflight.policy.releases.routes.replacement import current_train, replacement_of
 from lockflight.policy.releases.routes.status import train_gone_by
-from lockflight.policy.releases.versions import in_version_range
 
 
 def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
@@ -171,13 +170,13 @@ def _turn(request: Request, release: Release, group: Companions, now: datetime) 
         preferred = sorted(
             [*pending, (not group.is_retry, release)], key=lambda each: (each[0], each[1].spec.application)
         )
-        order, stuck = _deployment_order([each for _, each in preferred], group.running, group.unverified)
+        order, stuck = _deployment_order([each for _, each in preferred], group)
         if stuck and release in order:
             names = ", ".join(each.metadata.name for each in stuck)
             message = f"it belongs together with {names}, whose requirements no order meets: see gate Requires there"
             return _polled(reasons.COMPANION_NOT_READY, message, _completing(request, names), now).behind(*stuck)
         if stuck:
-            return _without_order(request, release, order, now)
+            return _without_order(request, release, order, group, now)
         first = order[0]
     if first is release:
         return None
@@ -191,7 +190,9 @@ def _completing(request: Request, names: str) -> NextStep:
     return team_repairs(request, what, f"lockflight -n {request.stack} board")
 
 
-def _without_order(request: Request, release: Release, before: Sequence[Release], now: datetime) -> Verdict:
+def _without_order(
+    request: Request, release: Release, before: Sequence[Release], group: Companions, now: datetime
+) -> Verdict:
     after = f", even after {', '.join(each.metadata.name for each in before)}" if before else ""
     required = ", ".join(f"{each.application} {each.version}" for each in release.spec.requires) or "nothing"
     message = (
@@ -199,31 +200,37 @@ def _without_order(request: Request, release: Release, before: Sequence[Release]
         f"{required}, and what runs has to accept version {release.spec.version}. Promote what is missing first; "
         "if two can only be updated at once, make them components of one release"
     )
-    return _polled(reasons.COMPANIONS_WITHOUT_ORDER, message, _completing(request, release.metadata.name), now)
+    step = _completing(request, release.metadata.name)
+    for each in _broken(release, before, group)[:1]:
+        message += f"; {each.describe(request.environment)}"
+        if each.left_in:
+            command = each.removal(request.environment, raises_change=True)
+            step = team_repairs(request, f"first remove the copy of {each.application}", command)
+    return _polled(reasons.COMPANIONS_WITHOUT_ORDER, message, step, now)
 
 
-def _deployment_order(
-    releases: Sequence[Release], running: Mapping[str, Release], unverified: frozenset[str]
-) -> tuple[list[Release], list[Release]]:
+def _deployment_order(releases: Sequence[Release], group: Companions) -> tuple[list[Release], list[Release]]:
     """An order in which gate Requires lets each release in, as close as possible to the given one, and those left over.
 
     Requirements are between pairs, so taking the first that fits never rules out another.
     """
-    order, left, state, unusable = list[Release](), list(releases), dict(running), set(unverified)
-    while fitting := next((each for each in left if _fits(each, state, unusable)), None):
+    order, left = list[Release](), list(releases)
+    usable = {name: each for name, each in group.running.items() if name not in group.unverified}
+
+    def fits(release: Release) -> bool:
+        is_met = all(accepts(release, each.application, usable.get(each.application)) for each in release.spec.requires)
+        return is_met and not _broken(release, order, group)
+
+    while fitting := next(filter(fits, left), None):
         order.append(fitting)
         left.remove(fitting)
-        state[fitting.spec.application] = fitting
-        unusable.discard(fitting.spec.application)
+        usable[fitting.spec.application] = fitting
     return order, left
 
 
-def _fits(release: Release, running: Mapping[str, Release], unverified: set[str]) -> bool:
-    spec = release.spec
-    has_what_it_needs = all(
-        each.application in running.keys() - unverified
-        and in_version_range(running[each.application].spec.version, each.version)
-        for each in spec.requires
-    )
-    ranges = (required_version(other, spec.application) for name, other in running.items() if name != spec.application)
-    return has_what_it_needs and all(in_version_range(spec.version, each) for each in ranges if each is not None)
+def _broken(release: Release, before: Sequence[Release], group: Companions) -> list[Dependent]:
+    """What the release would break, once those ``before`` it are deployed."""
+    application, replaced = release.spec.application, {each.spec.application for each in before}
+    own = (each for each in group.dependents if each.needs == application)
+    staying = (each for each in own if each.left_in or each.application not in replaced)
+    return broken_by(release, (*staying, *(Dependent(each, application) for each in before)))

@@ -10,7 +10,8 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from lockflight.api.release import Release
-from lockflight.policy.releases.versions import in_version_range, version_order
+from lockflight.policy.releases.dependents import Dependent, accepts
+from lockflight.policy.releases.versions import version_order
 
 MAX_WAIT: Final = timedelta(hours=24)
 
@@ -52,6 +53,12 @@ class Planned:
     """The releases that it belongs together with."""
     takes_over: tuple[str, ...] = ()
     """The applications that have to be handed over first."""
+    dependents: tuple[Dependent, ...] = ()
+    """Who needs its application."""
+
+    @property
+    def result(self) -> Release | None:
+        return None if self.removes else self.release
 
     @property
     def work(self) -> Work:
@@ -82,19 +89,13 @@ def _needs(one: Planned, other: Planned, runs: Release | None, *, is_unverified:
     own, theirs = one.release.spec, other.release.spec
     if theirs.application == own.application:
         return False
-    is_refused = runs is not None and not _accepts(runs, one)
+    is_refused = any(each.application == theirs.application and each.refuses(one.result) for each in one.dependents)
     if other.removes:
         return is_refused or theirs.application in one.takes_over
     named = (each.spec.version for each in one.group if each.spec.application == theirs.application)
     if any(version_order(each) <= version_order(theirs.version) for each in named):
         return True
     is_required = not one.removes and any(each.application == theirs.application for each in own.requires)
-    is_missing = is_required and (runs is None or is_unverified or not _accepts(one.release, Planned(runs)))
-    return (is_missing and _accepts(one.release, other)) or (is_refused and _accepts(other.release, one))
-
-
-def _accepts(release: Release, other: Planned) -> bool:
-    """Whether the ``requires`` of ``release`` still hold after ``other`` is deployed or removed."""
-    spec = other.release.spec
-    ranges = (each.version for each in release.spec.requires if each.application == spec.application)
-    return all(not other.removes and in_version_range(spec.version, each) for each in ranges)
+    is_missing = is_required and (is_unverified or not accepts(one.release, theirs.application, runs))
+    brings_it = is_missing and accepts(one.release, theirs.application, other.release)
+    return brings_it or (is_refused and accepts(other.release, own.application, one.result))

@@ -14,8 +14,8 @@ from lockflight.api.release import Release
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.common.reachable import reachable
 from lockflight.policy.promotions.progress import is_in_all_clusters
+from lockflight.policy.releases.dependents import accepts
 from lockflight.policy.releases.groups import has_opened
-from lockflight.policy.releases.related_applications import accepts
 
 _NO_STOPS: Final = (
     reasons.DEPENDENT_GOES_FIRST,

@@ -19,6 +19,7 @@ from lockflight.api.promotion import OPEN_OUTCOMES, Action, GateStatus, Outcome,
 from lockflight.api.release import Release
 from lockflight.policy.common.reachable import reachable
 from lockflight.policy.promotions.progress import failed_watch
+from lockflight.policy.releases.dependents import Dependent
 
 _VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 
@@ -57,6 +58,8 @@ class Companions:
     running: Mapping[str, Release] = field(default_factory=dict)
     """What runs in the environment, by application."""
     unverified: frozenset[str] = frozenset()
+    dependents: tuple[Dependent, ...] = ()
+    """Who needs the applications of the group."""
 
 
 def can_wait_for_others(change: ChangeRequest) -> bool:

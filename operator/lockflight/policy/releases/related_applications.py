@@ -18,7 +18,6 @@ from lockflight.policy.history.running_revisions import newest_of_each, running_
 from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetPromotions
 from lockflight.policy.promotions.observed import RelatedApplication
-from lockflight.policy.releases.versions import in_version_range
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,25 +78,6 @@ def _installed_revisions(
         and (each.release_digest in releases.by_digest or not each.helm_release.startswith(prefixes_of_others))
     )
     return [each for each in newest_of_each(own).values() if each.status is not HelmStatus.UNINSTALLED]
-
-
-def related_applications(release: Release, running: Iterable[Release]) -> tuple[str, ...]:
-    """The applications that ``release`` requires, and those in ``running`` that require its application."""
-    own_application = release.spec.application
-    required = {row.application for row in release.spec.requires}
-    requiring = {r.spec.application for r in running if required_version(r, own_application)} - {own_application}
-    return tuple(sorted(required | requiring))
-
-
-def required_version(release: Release, application: str) -> str | None:
-    """The version range of ``application`` that ``release`` requires; None if it does not require it."""
-    return next((row.version for row in release.spec.requires if row.application == application), None)
-
-
-def accepts(release: Release, application: str, other: Release | None) -> bool:
-    """Whether ``release`` can run beside that release of ``application``; None stands for its absence."""
-    allowed = required_version(release, application)
-    return allowed is None or (other is not None and in_version_range(other.spec.version, allowed))
 
 
 def verified_neighbors(

@@ -13,9 +13,10 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.dependents import Dependent
 from lockflight.workflow.audit.adverse_events import outcomes_of
 from lockflight.workflow.gates.stored_input import effective_environment
-from lockflight.workflow.releases.related_applications import running_targets
+from lockflight.workflow.releases.related_applications import dependents_of, running_targets
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
 
@@ -52,10 +53,8 @@ class StoredSurroundings:
         with self.context.store.without_tracking():
             return self.context.store.siblings(self.stack, application)
 
-    def dependents(self, application: str) -> list[str]:
-        """Return the other applications with a release that requires this application."""
-        requiring = self.context.store.by_index(Release, Index.RELEASES_REQUIRING, self.stack, application)
-        return sorted({each.spec.application for each in requiring} - {application})
+    def dependents(self, environment: Environment, application: str) -> list[Dependent]:
+        return dependents_of(self.context, environment, application)
 
     def outcomes(self, application: str) -> Outcomes:
         """Return what became of each deployment of the application."""

@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.separation_of_duties import is_person, lacks_submission
 from lockflight.policy.promotions.gate_input import PartialInput, TargetPromotions, with_objects
 from lockflight.policy.promotions.incidents import MAX_WAIT, OpenIncident, Planned, Work, needed_work
+from lockflight.policy.releases.dependents import dependents_in
 from lockflight.policy.releases.groups import can_wait_for_others, closed_gates, group_of, own_names
 from lockflight.policy.releases.routes.asked import is_production
 from lockflight.policy.releases.services import service_of
@@ -118,8 +119,13 @@ def needed_by_emergencies(store: Store, stack: str) -> frozenset[str]:
 
 def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, fix: Release) -> frozenset[Work]:
     """Return the waiting deployments and removals without which the emergency's release cannot start."""
-    urgent = Planned(fix, emergency.spec.removes, takes_over=service_of(environment, fix).takes_over)
     stack, name, rows = environment.metadata.namespace, environment.metadata.name, environment.status.targets
+
+    def planned(release: Release, group: tuple[Release, ...] = (), *, removes: bool) -> Planned:
+        application = release.spec.application
+        dependents = dependents_in(environment, application, store.requiring(stack, application), rows)
+        return Planned(release, removes, group, service_of(environment, release).takes_over, tuple(dependents))
+
     lists = [
         each for each in store.by_index(ChangeRequest, Index.CHANGES_TOGETHER, stack, name) if can_wait_for_others(each)
     ]
@@ -128,10 +134,10 @@ def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, 
         if (release := store.get(Release, stack, promotion.spec.release_ref.name)) is not None:
             names = group_of(own_names(release, store.siblings(stack, release.spec.application)), (), lists)
             group = tuple(filter(None, (store.get(Release, stack, each) for each in names)))
-            removes = promotion.spec.action is Action.REMOVE
-            waiting.append(Planned(release, removes, group, service_of(environment, release).takes_over))
+            waiting.append(planned(release, group, removes=promotion.spec.action is Action.REMOVE))
     parts = (part for row in rows for part in row.parts)
     running = {each.application: found for each in parts if (found := store.get(Release, stack, each.release))}
+    urgent = planned(fix, removes=emergency.spec.removes)
     return needed_work(urgent, waiting, running, {row.application for row in rows if not row.is_verified})
 
 

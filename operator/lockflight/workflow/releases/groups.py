@@ -14,6 +14,7 @@ from lockflight.api.release import Release
 from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.waves import environment_targets
+from lockflight.policy.releases.dependents import dependents_in
 from lockflight.policy.releases.fixes.undoing import stands_in_for
 from lockflight.policy.releases.groups import (
     Companion,
@@ -66,6 +67,7 @@ def _with_progress(
     # Only what never changes is used: application, version, and requirements.
     with store.without_tracking():
         releases = {each.metadata.name: each for each in store.list(Release, stack)}
+        requiring = {each: store.requiring(stack, each) for each in named}
     targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
     # A companion that somebody has replaced by hand counts as taken back.
     in_place = [
@@ -93,6 +95,9 @@ def _with_progress(
             row.application: releases[row.release] for each in targets for row in each.parts if row.release in releases
         },
         unverified=frozenset(row.application for row in targets if not row.is_verified),
+        dependents=tuple(
+            found for each in named for found in dependents_in(environment, each, requiring[each], targets)
+        ),
     )
 
 

@@ -5,7 +5,7 @@ They are called neighbors. Gate Requires compares their versions with ``spec.req
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -14,7 +14,7 @@ from lockflight.api.common import STACK_LABEL, Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.neighbors import Beside
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.release import Release
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.history.running_revisions import revisions_from_status
@@ -24,10 +24,10 @@ from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.rollback_order import GoingBack, ahead_of, is_moving
 from lockflight.policy.promotions.waves import environment_targets, promotions_in
+from lockflight.policy.releases.dependents import Dependent, dependents_in
 from lockflight.policy.releases.related_applications import (
     NeighborQuery,
     find_neighbor,
-    related_applications,
     verified_neighbors,
     verified_together_in,
 )
@@ -104,12 +104,35 @@ def neighbors_from_status(context: ReadContext, s: PartialInput) -> Mapping[str,
 def _related_applications(
     deps: ReadContext, s: PartialInput, release: Release, environment: Environment
 ) -> tuple[str, ...]:
-    """The applications that the release requires, or that require it."""
-    removal = s.request.action is Action.REMOVE
-    running = _releases_requiring(deps, environment, release.spec.application, waiting=removal)
-    return related_applications(
-        release.with_fields(spec=_without_requirements(release)) if removal else release, running
-    )
+    """The applications that the release requires, or that may require it. A release that is removed needs nothing."""
+    application, removal = release.spec.application, s.request.action is Action.REMOVE
+    names = set() if removal else {row.application for row in release.spec.requires}
+    names.update(each.application for each in dependents_of(deps, environment, application))
+    requiring = {each.metadata.name: each.spec.application for each in deps.store.requiring(s.stack, application)}
+    for other in set(requiring.values()):
+        candidates = [
+            each.spec.release_ref.name
+            for each in deps.store.promotions_of(s.stack, other)
+            if each.spec.environment_ref.name == environment.metadata.name
+            and (not each.status.has_ended if removal else each.status.is_executing)
+        ]
+        # Right after a move, the status does not list the copy yet.
+        candidates += row.running_releases if (row := environment.moving_from(other)) else ()
+        if environment.is_unknown(other) or not requiring.keys().isdisjoint(candidates):
+            names.add(other)
+    return tuple(sorted(names))
+
+
+def dependents_of(context: ReadContext, environment: Environment, application: str) -> list[Dependent]:
+    """Who needs the application there, according to the statuses."""
+    store, stack = context.store, environment.metadata.namespace
+    requiring = store.requiring(stack, application)
+    for other in {each.spec.application for each in requiring}:
+        store.promotions_of(stack, other)
+    # Only the promotions that were read above matter.
+    with store.without_tracking():
+        rows = running_targets(context, environment) if requiring else ()
+    return list(dependents_in(environment, application, requiring, rows))
 
 
 def verified_alongside(
@@ -128,59 +151,8 @@ def verified_alongside(
     related = {
         each.application for own in deps.store.siblings(stack, application).values() for each in own.spec.requires
     }
-    related.update(
-        each.spec.application for each in deps.store.by_index(Release, Index.RELEASES_REQUIRING, stack, application)
-    )
+    related.update(each.spec.application for each in deps.store.requiring(stack, application))
     return verified_neighbors([row for name, row in clear.items() if name != application], deployed_at, related)
-
-
-def _without_requirements(release: Release) -> ReleaseSpec:
-    """The spec without its requirements: a release that is removed needs nothing."""
-    return release.spec.with_fields(requires=())
-
-
-def _releases_requiring(
-    deps: ReadContext, environment: Environment, own_application: str, *, waiting: bool
-) -> tuple[Release, ...]:
-    """The releases in the environment that may require application ``own_application``."""
-    stack = environment.metadata.namespace
-    names = {
-        r.spec.application for r in deps.store.by_index(Release, Index.RELEASES_REQUIRING, stack, own_application)
-    } - {own_application}
-    for application in names:
-        deps.store.promotions_of(stack, application)
-    if not names:
-        return ()
-    # The promotions of those applications were read above; others do not matter.
-    with deps.store.without_tracking():
-        return tuple(
-            r
-            for r in _releases_in_environment(deps, environment, own_application, waiting=waiting)
-            if r.spec.application in names
-        )
-
-
-def _releases_in_environment(
-    deps: ReadContext, environment: Environment, application: str, *, waiting: bool
-) -> Iterator[Release]:
-    """The releases of other applications that may run or are being deployed there; with ``waiting``, waiting ones."""
-    stack, name = environment.metadata.namespace, environment.metadata.name
-    at_work: Iterable[Promotion] = deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, name)
-    if waiting:
-        at_work = [
-            p for p in deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, name) if not p.status.has_ended
-        ]
-    names: list[str] = []
-    for row in running_targets(deps, environment):
-        siblings = deps.store.siblings(stack, row.application) if row.components else {}
-        names += row.running_releases
-        names += (other for other, each in siblings.items() if row.runs(row.application, each.spec.version))
-    for unknown in environment.status.unknown_targets or ():
-        names += deps.store.siblings(stack, unknown.application)
-    for release_name in dict.fromkeys((*names, *(p.spec.release_ref.name for p in at_work))):
-        release = deps.store.get(Release, stack, release_name)
-        if release is not None and release.spec.application != application:
-            yield release
 
 
 def running_targets(deps: ReadContext, environment: Environment) -> tuple[TargetStatus, ...]:

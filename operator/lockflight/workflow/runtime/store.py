@@ -176,6 +176,10 @@ class Store:
             self._reads.note(key_of(match))
         return match
 
+    def requiring(self, stack: str, application: str) -> Sequence[Release]:
+        """The releases that require the application, wherever they are."""
+        return self.by_index(Release, Index.RELEASES_REQUIRING, stack, application)
+
     def promotions_of(self, namespace: str, application: str) -> tuple[Promotion, ...]:
         """All promotions of an application's releases."""
         return self.by_index(Promotion, Index.PROMOTIONS_OF_APPLICATION, namespace, application)

@@ -1,6 +1,7 @@
 """No two promotions wait for each other, whatever their ranks, requirements, and groups."""
 
 import random
+from dataclasses import replace
 from graphlib import TopologicalSorter
 from itertools import permutations, product
 from typing import Any
@@ -15,6 +16,7 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.promotions.giving_way import incidents_ahead
 from lockflight.policy.promotions.incidents import OpenIncident, Planned, Work, needed_work
 from lockflight.policy.promotions.queue import promotion_ahead
+from lockflight.policy.releases.dependents import Dependent
 from lockflight.policy.releases.groups import Companion, Companions, ProgressInGroup
 from tests.unit.policy.builders import FIVE, NOW, altered, change, hours, promotion, release, world
 
@@ -126,8 +128,8 @@ def test_no_emergency_waits_for_planned_work_that_waits_for_an_emergency(seed: i
     ],
 )
 def test_an_emergency_needs_what_makes_room_for_it(urgent: Planned, other: Planned, is_needed: bool) -> None:
-    running = {"web": built("web", "1.0.0", payments="<2.0.0")}
-    assert (other.work in needed_work(urgent, [other], running, unverified=())) is is_needed
+    unknown = Dependent(built("web", "1.0.0", payments="<2.0.0"), urgent.release.spec.application, is_certain=False)
+    assert (other.work in needed_work(replace(urgent, dependents=(unknown,)), [other], {}, unverified=())) is is_needed
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,6 @@ from lockflight.policy.releases.related_applications import (
     NeighborQuery,
     find_neighbor,
     merge_neighbors,
-    related_applications,
     verified_neighbors,
     verified_together_in,
 )
@@ -200,13 +199,6 @@ def test_a_deleted_release_has_an_unknown_version() -> None:
 def test_a_mixture_of_two_releases_has_an_unknown_version() -> None:
     both = [there(), there("1.4.0", helm_release="ledger-web")]
     assert "partly deployed" in find_neighbor(place(releases=(ledger(), ledger("1.4.0"))), both).problem
-
-
-def test_only_applications_connected_by_requirements_are_read() -> None:
-    needy = ledger(requires=[{"application": "payments", "version": ">=1"}])
-    assert related_applications(release(requires=NEEDS), []) == ("ledger",)
-    assert related_applications(release(), [needy]) == ("ledger",)
-    assert related_applications(release(), [ledger()]) == ()
 
 
 def row(application: str, verified: Any) -> TargetStatus:

@@ -14,6 +14,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import passed
 from lockflight.policy.gates.together import wait_for_companions
+from lockflight.policy.releases.dependents import Dependent
 from lockflight.policy.releases.groups import Companion, Companions, ProgressInGroup, group_of
 from tests.unit.cli import fakes
 from tests.unit.policy.builders import asking
@@ -27,15 +28,18 @@ def release(application, version, **requires):
     return parsed.with_fields(metadata=Meta(name=f"{application}-{version}", namespace="payments"))
 
 
-def verdicts(group, running, unverified=()):
+def verdicts(group, running, unverified=(), copies=()):
     """The reason of each release, if all other gates are open for all of them."""
     promotion = Promotion.model_validate(fakes.promotion("1.0.0", "production"))
     found = {}
+    dependents = (*copies, *(Dependent(each, row.application) for each in running for row in each.spec.requires))
     for own in group:
         waits = Companion(release=own, promotion=promotion, progress=ProgressInGroup.WAITING, checked_gates=OPEN)
         others = tuple(replace(waits, release=each) for each in group if each is not own)
         by_application = {each.spec.application: each for each in running}
-        companions = Companions(others=others, running=by_application, unverified=frozenset(unverified))
+        companions = Companions(
+            others=others, running=by_application, unverified=frozenset(unverified), dependents=dependents
+        )
         s = asking(Request.of(promotion), own, companions=companions)
         verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
         found[own.spec.application] = verdict and verdict.reason
@@ -46,6 +50,8 @@ def test_what_would_break_a_running_dependent_goes_after_it_although_that_requir
     running = [release("api", "1.0.0"), release("web", "1.0.0", api="<2")]
     group = [release("api", "2.0.0"), release("web", "2.0.0", api=">=1")]
     assert verdicts(group, running) == {"api": "CompanionGoesFirst", "web": None}
+    copies = [Dependent(running[1], "api", left_in="old")]
+    assert verdicts(group, running, copies=copies) == {"api": "CompanionsWithoutOrder", "web": "CompanionNotReady"}
 
 
 @pytest.mark.parametrize(

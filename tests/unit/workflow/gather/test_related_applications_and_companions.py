@@ -210,3 +210,11 @@ def test_a_hold_on_a_release_that_it_waits_for_wakes_a_promotion() -> None:
 
 def test_a_release_whose_first_attempt_has_failed_waits_again() -> None:
     assert companions(deployed(NEW, name="first", phase=Phase.FAILED, remediation="Uninstall", verified=None))
+
+
+@cases("namespace, needs", {"here": ("old", True), "in a cluster that was left": ("lost/old", False)})
+def test_a_copy_needs_only_what_runs_in_its_cluster(namespace: str, needs: bool) -> None:
+    moved = row(release_of("shop", "2.0.0"), "shop-production")
+    environment = with_status(showing(row(OLD), moved), left_behind=(row(SHOP, namespace),))
+    found = related.dependents_of(Installation(environment, SHOP).deps, environment, "payments")
+    assert [each.left_in for each in found] == [namespace] * needs

@@ -30,8 +30,8 @@ from lockflight.policy.approvals.rights import APPROVAL_ROLES, RELEASE_MANAGER
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.common.kubectl import approve_edit_arguments
+from lockflight.policy.releases.dependents import accepts, required_version
 from lockflight.policy.releases.groups import can_wait_for_others, group_of, own_names
-from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.rules.edits import rejection_of
 
 _MAX_NAMED: Final = 3

@@ -26,9 +26,9 @@ from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.history.way_back import Setting
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.dependents import Dependent, accepts, broken_by
 from lockflight.policy.releases.fixes.acceptance import is_stopped_by
 from lockflight.policy.releases.fixes.record import losses_shown, would_take_back
-from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.targets.drift.routine import scaled_by_hand_in
@@ -53,8 +53,8 @@ class Surroundings(Protocol):
     def releases(self, application: str) -> Mapping[str, Release]:
         """Return the application's releases by name."""
 
-    def dependents(self, application: str) -> Iterable[str]:
-        """Return the other applications that have a release which requires this application."""
+    def dependents(self, environment: Environment, application: str) -> Iterable[Dependent]:
+        """Return who needs the application there."""
 
     def outcomes(self, application: str) -> Outcomes:
         """Return how the application's deployments have ended, such as by a rollback."""
@@ -223,20 +223,23 @@ class _Target:
 
     def broken_dependents(self) -> Iterator[Consequence]:
         """Warn of running releases that need what is taken away. Gate Requires stops such a deployment."""
-        order, environment = self.order, self.order.environment
-        for application in self.around.dependents(order.application) if order.action is not Action.DEPLOY else ():
-            for dependent in self._releases_running(application):
-                if accepts(dependent, order.application, order.result):
-                    continue
-                if order.action is Action.ROLLBACK:
-                    effect = f"going back to {order.release.spec.version} breaks it, unless it is rolled back first"
-                elif order.uninstalls:
-                    effect = "the uninstall breaks it, unless it is rolled back first"
-                else:
-                    effect = "it cannot run without it, and has to go first, or get a release that can"
-                name, allowed = dependent.metadata.name, required_version(dependent, order.application)
-                message = f"{name} runs in {environment} and requires {order.application} {allowed}, so {effect}"
-                yield self._found(Kind.BREAKS_DEPENDENT, message, self._same_for(application, environment), name)
+        order, name = self.order, self.order.environment
+        if order.action is Action.DEPLOY:
+            return
+        environment = self.environment if order.result else self.environment.for_removal(order.application, None)
+        cause = f"going back to {order.release.spec.version}" if order.result else "the uninstall"
+        for each in broken_by(order.result, self.around.dependents(environment, order.application)):
+            command, release = self._same_for(each.application, name), each.release.metadata.name
+            mended, instead = "rolled back", ", or get a release that can"
+            if each.left_in:
+                options = " --reason WHY --assessment RISK" * (self.effective.spec.change_control is not None)
+                place = f"{each.application} --env {name} --left-in {each.left_in}"
+                command, mended, instead = self.around.command(f"remove {place}{options}"), "removed", ""
+            effect = f"{cause} breaks it, unless it is {mended} first"
+            if not (order.result or order.uninstalls):
+                effect = f"it cannot run without it, and has to go first{instead}"
+            message = f"{each.describe(name)}, so {effect}"
+            yield self._found(Kind.BREAKS_DEPENDENT, message, command, None if each.left_in else release)
 
     def requirements(self) -> Iterator[Consequence]:
         """Warn of requirements that the release would lack. For a deployment, only of those that were taken back."""

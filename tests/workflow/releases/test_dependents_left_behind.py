@@ -1,0 +1,62 @@
+"""What an application requires after its target has moved, or after it was handed over."""
+
+from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_leaving import hand_over, promoted
+from tests.workflow.releases.test_neighbors_in_rare_states import say
+from tests.workflow.releases.test_requires import NEEDS, ledger, stack
+from tests.workflow.world import FakeWorld
+
+ROLL_BACK = "rollback ledger --env integration --yes"
+REMOVE_COPY = "remove payments --env integration --left-in payments-integration"
+
+
+@played_once
+async def required(world: FakeWorld) -> None:
+    await stack(world, autoPromote=False)
+    for version in ("1.1.0", "1.2.0"):
+        await promoted(world, await ledger(world, version), version)
+    await promoted(world, await world.release("1.0.0", requires=NEEDS), "needy")
+
+
+@played_once
+async def moved(world: FakeWorld) -> None:
+    """Only the copy in the old namespace requires the ledger."""
+    await required(world)
+    await world.create_target_namespace("integration", "Integration", "live")
+    await world.edit("Environment", "integration", target={"namespaces": {"payments": "live-integration"}})
+    assert await promoted(world, await world.release("1.1.0"), "move") == "Succeeded"
+
+
+async def test_an_upgrade_waits_until_the_copy_is_removed(fake: FakeWorld) -> None:
+    await moved(fake)
+    assert await promoted(fake, await ledger(fake, "1.3.0"), "fits") == "Succeeded"
+    await promoted(fake, await ledger(fake, "2.0.0"), "breaks")
+    assert await fake.gate("breaks", "Requires") == "BreaksDependent"
+    assert REMOVE_COPY in await say(fake, "why breaks")
+    await say(fake, REMOVE_COPY)
+    assert await fake.phase("breaks") == "Succeeded"
+
+
+async def test_a_removal_waits_until_the_namespace_of_the_copy_has_left_the_stack(fake: FakeWorld) -> None:
+    await moved(fake)
+    await promoted(fake, "ledger-1.2.0", "remove", action="Remove")
+    assert await fake.gate("remove", "Requires") == "RequiredByDependent"
+    assert REMOVE_COPY in await say(fake, "why remove")
+    fake.cluster.put_namespace("payments-integration", stack="other")
+    await fake.advance(minutes=10)
+    assert await fake.phase("remove") == "Succeeded"
+
+
+async def test_a_rollback_warns_of_the_copy_which_then_stops_no_fix(fake: FakeWorld) -> None:
+    await moved(fake)
+    said = await say(fake, ROLL_BACK)
+    assert "a copy of payments-1.0.0 still runs in payments-integration and requires ledger" in said
+    assert REMOVE_COPY in said
+    assert await promoted(fake, await ledger(fake, "2.0.0"), "fix") == "Succeeded"
+
+
+async def test_what_was_handed_over_requires_nothing(fake: FakeWorld) -> None:
+    await required(fake)
+    await hand_over(fake)
+    assert await promoted(fake, await ledger(fake, "2.0.0"), "upgrade") == "Succeeded"
+    assert await promoted(fake, "ledger-2.0.0", "remove", action="Remove") == "Succeeded"
