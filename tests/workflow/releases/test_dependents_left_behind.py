@@ -60,3 +60,13 @@ async def test_what_was_handed_over_requires_nothing(fake: FakeWorld) -> None:
     await hand_over(fake)
     assert await promoted(fake, await ledger(fake, "2.0.0"), "upgrade") == "Succeeded"
     assert await promoted(fake, "ledger-2.0.0", "remove", action="Remove") == "Succeeded"
+
+
+async def test_what_was_handed_over_meets_no_requirement_until_it_is_back(fake: FakeWorld) -> None:
+    await stack(fake, autoPromote=False)
+    await promoted(fake, await ledger(fake, "1.2.0"), "first")
+    await hand_over(fake, "ledger-1.2.0")
+    await promoted(fake, await fake.release("1.0.0", requires=NEEDS), "needy")
+    assert await fake.gate("needy", "Requires") == "RequirementMissing"
+    await promoted(fake, await ledger(fake, "1.3.0"), "back")
+    assert await fake.phase("needy") == "Succeeded"

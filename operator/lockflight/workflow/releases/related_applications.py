@@ -214,6 +214,10 @@ async def _read_neighbor(
     stack, environment_name, target_name = s.stack, environment.metadata.name, _place(deps, environment, name)
     row = environment.moving_from(name)
     target = row.namespace if row is not None else environment.target_namespace(name)
+    is_managed = environment.target_of(name) is not None or environment.is_unknown(name)
+    if not is_managed and any(each.application == name for each in environment.handovers_in(target)):
+        # Its next deployer need not keep Helm's storage up to date.
+        return find_neighbor(target_name, ())
     try:
         namespace = await deps.target.namespace(target) if fresh else deps.store.namespace(target)
         if namespace is None or namespace.terminating or namespace.labels.get(STACK_LABEL) != stack:
