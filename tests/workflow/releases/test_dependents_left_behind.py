@@ -1,10 +1,11 @@
 """What an application requires after its target has moved, or after it was handed over."""
 
+from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_leaving import hand_over, promoted
 from tests.workflow.releases.test_neighbors_in_rare_states import say
 from tests.workflow.releases.test_requires import NEEDS, ledger, stack
-from tests.workflow.world import FakeWorld
+from tests.workflow.world import PRODUCTION, FakeWorld
 
 ROLL_BACK = "rollback ledger --env integration --yes"
 REMOVE_COPY = "remove payments --env integration --left-in payments-integration"
@@ -35,6 +36,22 @@ async def test_an_upgrade_waits_until_the_copy_is_removed(fake: FakeWorld) -> No
     assert REMOVE_COPY in await say(fake, "why breaks")
     await say(fake, REMOVE_COPY)
     assert await fake.phase("breaks") == "Succeeded"
+
+
+async def test_an_emergency_is_told_to_remove_the_copy_in_an_emergency(fake: FakeWorld) -> None:
+    await moved(fake)
+    await fake.edit("Environment", "integration", changeControl=PRODUCTION["changeControl"] | {"emergency": RULE})
+    await say(fake, f"emergency deploy {await ledger(fake, '2.0.0')} --env integration --incident INC-1 --name fix")
+    await fake.approve("fix", "erin", role="ecab")
+    await fake.advance(minutes=1)
+    removal = f"emergency {REMOVE_COPY} --incident INC-1"
+    assert removal in await say(fake, "why ledger-2.0.0-integration")
+    await say(fake, f"{removal} --name copy")
+    await fake.approve("copy", "erin", role="ecab")
+    await fake.advance(minutes=1)
+    assert await fake.phase("ledger-2.0.0-integration") == "Succeeded"
+    status = await fake.status("Environment", "integration")
+    assert (status.get("leftBehind"), len(status["targets"])) == (None, 2)
 
 
 async def test_a_removal_waits_until_the_namespace_of_the_copy_has_left_the_stack(fake: FakeWorld) -> None:

@@ -14,6 +14,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changes.life_cycle import incident_of, incident_options
@@ -29,6 +30,7 @@ from lockflight.cli.options import (
 )
 from lockflight.cli.promotions.rollback import (
     agrees,
+    left_in_option,
     note_earlier_order,
     release_named_by_to,
     values_asked_for,
@@ -50,7 +52,7 @@ from lockflight.operations.changes.emergencies import (
 )
 from lockflight.operations.common.errors import NotFoundError, TimedOutError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import get, get_if_exists, parse, wait_for
+from lockflight.operations.common.objects import get, get_if_exists, parse, validated, wait_for
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
@@ -159,12 +161,14 @@ def _show_earlier_order(app: App, earlier: EarlierOrder, target: Environment, gi
 
 @emergency.command()
 @click.argument("application")
+@left_in_option
 @_common
-def remove(app: App, *, application: str, environment: str, **given: Any) -> None:
+def remove(app: App, *, application: str, environment: str, left_in: str | None, **given: Any) -> None:
     """Uninstall an application from an environment. What holds data stays."""
     target = get(app, Environment, environment)
-    release, _ = release_to_remove(app, target, application)
-    _take_back(app, Order(action=Action.REMOVE, release=release, environment=environment), target, given)
+    copy = validated(RemovalOptions, {"left_in": left_in}) if left_in is not None else None
+    release, _ = release_to_remove(app, target, application, left_in)
+    _take_back(app, Order(action=Action.REMOVE, release=release, environment=environment, removal=copy), target, given)
 
 
 def _agrees(app: App, order: Order, given: Mapping[str, Any]) -> bool:
@@ -173,10 +177,11 @@ def _agrees(app: App, order: Order, given: Mapping[str, Any]) -> bool:
 
 
 def _take_back(app: App, order: Order, target: Environment, given: Mapping[str, Any]) -> None:
-    release, action = order.release, order.action
-    drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=tuple(given["steps"])))
+    release, action, steps = order.release, order.action, tuple(given["steps"])
+    drafted = plan_to_undo(app, RollbackRequest(action, release, target, steps=steps, removal=order.removal))
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else drafted
-    request = replace(_request(app, release, target, action, plan, given), earlier_secrets=order.earlier_secrets)
+    request = _request(app, release, target, action, plan, given)
+    request = replace(request, earlier_secrets=order.earlier_secrets, removal=order.removal)
     if _agrees(app, order, given):
         _raise(app, request, given["timeout"], current_values=order.current_values)
 
@@ -300,6 +305,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         name,
         action,
         reason,
+        request.removal,
         current_values=current_values,
         earlier_secrets=request.earlier_secrets,
         for_emergency=True,
@@ -314,7 +320,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         return
     if created := [test for test, result in tests if result == "created"]:
         change_request = _with_tests_under_way(change_request, release, created)
-    DryRun(app, release.metadata.name, target.metadata.name, action).note_waiting_work(name)
+    DryRun(app, release.metadata.name, target.metadata.name, action, request.removal).note_waiting_work(name)
     _tell(app, change_request, target)
 
 

@@ -46,6 +46,9 @@ values_options = combined(
         help="Also bring back the secret values of that time. [default: keep those that run]",
     ),
 )
+left_in_option = click.option(
+    "--left-in", metavar="NAMESPACE", help="Only uninstall the copy that was left behind when its target moved."
+)
 
 
 def values_asked_for(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -169,9 +172,7 @@ def rollback(
     metavar="LINE",
     help="With --keep-running: a line that the guard of its namespace may get for the next deployer; repeat.",
 )
-@click.option(
-    "--left-in", metavar="NAMESPACE", help="Only uninstall the copy that was left behind when its target moved."
-)
+@left_in_option
 @yes_option
 def remove(app: App, *, application: str, environment: str, change: str | None, yes: bool, **given: Any) -> None:
     """Remove an application from an environment: uninstall its Helm releases and delete their history.

@@ -15,6 +15,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.operations.changes.raising import draft
 from lockflight.operations.common.errors import AlreadyExistsError, CliError
 from lockflight.operations.common.manifests import Manifest
@@ -22,6 +23,7 @@ from lockflight.operations.common.objects import create, get, list_all, validate
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_existing_promotion, ensure_promotion
+from lockflight.policy.changes.removal_text import removal_verb
 from lockflight.policy.changes.review import NOT_ASSESSED
 from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.common.object_names import numbered, promotion_name
@@ -43,6 +45,7 @@ class Emergency:
     """The names of the freezes to override."""
     name: str | None = None
     earlier_secrets: bool = False
+    removal: RemovalOptions | None = None
 
 
 def drafted_rollback_plan(release: Release, target: Environment, reversals: Sequence[Reversal]) -> RollbackPlan | None:
@@ -61,9 +64,11 @@ def check_emergency(app: Session, request: Emergency) -> None:
     """Raise CliError or InputError if the emergency could only be rejected. Its release need not exist yet."""
     (name, spec), release = _change_for(app, request), request.release
     # Check this first: a promotion under another change would block the new one.
-    if check_existing_promotion(app, release, request.target, request.action, name) is not None:
+    if check_existing_promotion(app, release, request.target, request.action, name, request.removal) is not None:
         return
-    dry_run = DryRun(app, release.metadata.name, request.target.metadata.name, request.action, planned=release)
+    dry_run = DryRun(
+        app, release.metadata.name, request.target.metadata.name, request.action, request.removal, planned=release
+    )
     _refuse_dead_end(dry_run, name, spec)
     is_new = not release.metadata.uid
     for environment in dry_run.way(spec, name) if is_new and dry_run.has_one_way else ():
@@ -102,7 +107,7 @@ def _change_for(app: Session, request: Emergency) -> tuple[str, ChangeRequestSpe
     what = {
         Action.DEPLOY: f"deploy {release_name} to {environment}",
         Action.ROLLBACK: f"roll {environment} back to {release_name}",
-        Action.REMOVE: f"remove {release_name} from {environment}",
+        Action.REMOVE: f"{removal_verb(request.removal)} {release_name} from {environment}",
     }[action]
     reason = request.reason or incident["id"]
     past = {"windows": list(request.freezes), "justification": reason} if request.freezes else None
@@ -115,6 +120,7 @@ def _change_for(app: Session, request: Emergency) -> tuple[str, ChangeRequestSpe
             "incident": incident,
             "release_ref": Ref(name=release_name),
             "action": "Remove" if action is Action.REMOVE else None,
+            "removal": request.removal,
             "earlier_secrets": request.earlier_secrets or None,
             "environments": (environment,),
             "rollback_plan": request.rollback_plan,

@@ -232,9 +232,10 @@ class _Target:
             command, release = self._same_for(each.application, name), each.release.metadata.name
             mended, instead = "rolled back", ", or get a release that can"
             if each.left_in:
-                options = " --reason WHY --assessment RISK" * (self.effective.spec.change_control is not None)
-                place = f"{each.application} --env {name} --left-in {each.left_in}"
-                command, mended, instead = self.around.command(f"remove {place}{options}"), "removed", ""
+                is_controlled = self.effective.spec.change_control is not None
+                incident = order.incident if order.is_emergency else None
+                command = self.around.command(each.removal(name, incident, raises_change=is_controlled))
+                mended, instead = "removed", ""
             effect = f"{cause} breaks it, unless it is {mended} first"
             if not (order.result or order.uninstalls):
                 effect = f"it cannot run without it, and has to go first{instead}"
