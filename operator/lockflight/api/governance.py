@@ -5,6 +5,7 @@ from typing import Annotated, Protocol
 from pydantic import ConfigDict, Field
 
 from lockflight.api.ballots import (
+    MAX_ROLES,
     LastPlanDigest,
     Replanned,
     RoleCounts,
@@ -34,6 +35,16 @@ class Governance(Schema):
             description="Approvals required for the environment, its baseline, its calendar and every edited freeze.",
         ),
     ]
+
+
+class RequiredApprovals(Schema):
+    """Who must approve a rule object: the roles of all environments to which it applies."""
+
+    approvals: Annotated[
+        tuple[RoleCount, ...],
+        Field(min_length=1, max_length=MAX_ROLES, json_schema_extra=keyed("role"), description="The roles."),
+    ]
+    unlisted: int | None = Field(None, description="How many more roles must approve than fit into approvals.")
 
 
 ApprovedSpec = Annotated[str, Field(max_length=262_144)]
@@ -91,7 +102,7 @@ class RuleStatus(Schema):
     approved_spec: ApprovedSpec | None = Field(
         None, description="The last approved spec, as JSON. lockflight rule approve shows what has changed since."
     )
-    governance: Governance | None = Field(
+    governance: RequiredApprovals | None = Field(
         None,
         description="Who must approve it. For a baseline, the governance in effect, which also approves its own "
         "change and removal.",

@@ -2,6 +2,11 @@
 
 from typing import Any
 
+import pytest
+
+from lockflight.handlers.controller import reconcile
+from lockflight.policy.rules import in_force
+from lockflight.workflow.runtime.keys import Key
 from tests.workflow.rules.test_governance import BASE, BOARD, FREEZE, HERE, OPEN_ENDED, ROOT, _approved, _edit, _status
 from tests.workflow.test_standard import PATTERN
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -50,6 +55,26 @@ async def test_the_ninth_role_can_reject_a_wider_freeze(fake: FakeWorld) -> None
     assert await fake.gate(promotion, "Freeze") == "FreezeActive"
     await _decide(fake, FREEZE, _status(fake, FREEZE)["missingApprovals"][-1]["role"], decision="Rejected")
     assert await fake.gate(promotion, "Freeze") == "Passed"
+
+
+@pytest.mark.parametrize("room", [None, 8])
+async def test_no_role_is_forgotten_while_its_environment_is_unreadable(
+    fake: FakeWorld, monkeypatch: pytest.MonkeyPatch, room: int | None
+) -> None:
+    if room:
+        monkeypatch.setattr(in_force, "MAX_ROLES", room)
+    await _freeze_under_nine_roles(fake)
+    await _edit(fake, FREEZE, {**NARROW, "lift": {"reason": "enough"}})
+    *others, _ = (each["role"] for each in _status(fake, FREEZE)["missingApprovals"])
+    await _decide(fake, FREEZE, "board", *others)
+    fake.process.store.put_broken(Key("Environment", "payments", "west"), "it is nested too deeply", status=None)
+    for _ in range(2):
+        await reconcile(fake.process.deps, Key(*FREEZE))
+    status = _status(fake, FREEZE)
+    assert status["phase"] == "Active"
+    assert (len(status["governance"]["approvals"]), status["governance"].get("unlisted")) == (
+        (8, 1) if room else (9, None)
+    )
 
 
 async def test_a_standard_change_asks_for_the_roles_of_all_its_environments(fake: FakeWorld) -> None:

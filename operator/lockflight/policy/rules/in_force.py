@@ -8,10 +8,11 @@ leaving.
 from collections.abc import Sequence
 from dataclasses import replace
 
+from lockflight.api.ballots import MAX_ROLES
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import RoleCount
 from lockflight.api.environment import Environment
-from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, MAX_GOVERNING_ROLES, Governance
+from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance, RequiredApprovals
 from lockflight.api.in_force import InForce
 from lockflight.api.models import Rule
 from lockflight.policy.approvals.counting import Ballot
@@ -51,29 +52,34 @@ def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, righ
     sealed = (ballot.entries[index] for index in ballot.sealed)
     if any(entry.by not in count.by_role.get(entry.role, ()) for entry in sealed):
         return count
-    required = filter(None, (baseline.status.governance, *(baseline.status.earlier_governance or ())))
+    required = filter(None, (governance_in_effect(baseline), *(baseline.status.earlier_governance or ())))
     counts = (replace(ballot, needs=each.approvals).count(rights) for each in required)
     return next((each for each in counts if each.complete), count)
 
 
+def governance_in_effect(baseline: Environment) -> Governance | None:
+    """Return the approvals of rules that a baseline requires, whatever its waiting edit says."""
+    return Governance(approvals=listed.approvals) if (listed := baseline.status.governance) else None
+
+
 def earlier_governance(baseline: Environment, governance: Governance | None) -> tuple[Governance, ...] | None:
     """Return the approvals of rules that a baseline has required before, once ``governance`` is in effect."""
-    known = filter(None, (*(baseline.status.earlier_governance or ()), baseline.status.governance))
+    known = filter(None, (*(baseline.status.earlier_governance or ()), governance_in_effect(baseline)))
     earlier = tuple(each for each in known if each != governance) if governance is not None else ()
     return earlier[-MAX_EARLIER_GOVERNANCE:] or None
 
 
-def listed_governance(rule: Rule, needs: Sequence[RoleCount]) -> Governance | None:
-    """Return ``status.governance`` for a rule that needs the approvals of many environments, with the roles that fit.
+def listed_governance(rule: Rule, needs: Sequence[RoleCount]) -> RequiredApprovals | None:
+    """Return ``status.governance`` for a rule that needs these approvals, with the roles that fit.
 
     Approvals are counted against all ``needs``. Roles that have rejected this version stay listed, because
     ``is_edit_rejected`` looks them up here.
     """
-    if len(needs) > MAX_GOVERNING_ROLES:
+    if unlisted := max(len(needs) - MAX_ROLES, 0):
         generation, status = rule.metadata.generation, rule.status
         rejecting = {each.role for each in status.approvals if each.rejects(generation, status.plan_digest)}
-        needs = sorted(needs, key=lambda need: need.role not in rejecting)[:MAX_GOVERNING_ROLES]
-    return Governance(approvals=tuple(needs)) if needs else None
+        needs = sorted(needs, key=lambda need: need.role not in rejecting)[:MAX_ROLES]
+    return RequiredApprovals(approvals=tuple(needs), unlisted=unlisted or None) if needs else None
 
 
 def seal(

@@ -17,7 +17,7 @@ from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import GROUP, Condition, RoleCount, Tier, condition, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.governance import Governance
+from lockflight.api.governance import RequiredApprovals
 from lockflight.api.in_force import InForce, as_approved, as_written, has_edit
 from lockflight.api.models import Rule
 from lockflight.api.promotion import Action, Promotion
@@ -53,7 +53,14 @@ from lockflight.policy.rules.approved_versions import (
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.chart_values import persons_in_force
 from lockflight.policy.rules.effective import merge_baseline
-from lockflight.policy.rules.in_force import count_as_sealed, earlier_governance, listed_governance, seal, with_seal
+from lockflight.policy.rules.in_force import (
+    count_as_sealed,
+    earlier_governance,
+    governance_in_effect,
+    listed_governance,
+    seal,
+    with_seal,
+)
 from lockflight.policy.rules.upstream_environments import declared_upstream
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import unwatched_since
@@ -238,10 +245,11 @@ async def _baseline_approvals(deps: Deps, baseline: Environment) -> tuple[dict[s
     versions = await decide_version(deps, baseline, own, everywhere, is_valid=not problem)
     # The previous governance stays in effect until its removal is approved.
     is_approved = RuleStatus(written, digest, versions.count).approved and not versions.edit_waits
-    governance = written.spec.governance if is_approved or not needs else baseline.status.governance
+    governance = written.spec.governance if is_approved or not needs else governance_in_effect(baseline)
     needs_in_force = merge_role_counts(baseline_rule_approvals(baseline))
     stays = await stays_in_force(deps, baseline, needs_in_force, baseline_digest(as_approved(baseline), identities))
-    fields, conditions = _status_fields(deps, written, versions, governance, problem or "", stays=stays)
+    listed = listed_governance(baseline, governance.approvals if governance else ())
+    fields, conditions = _status_fields(deps, written, versions, listed, problem or "", stays=stays)
     return fields | {"earlier_governance": earlier_governance(baseline, governance)}, conditions
 
 
@@ -279,11 +287,10 @@ async def freeze_or_calendar_approvals(
 
     The rule needs the approvals of every environment to which it may apply. ``problem`` says why its edit is invalid.
     """
-    written, governed, by_tier = as_written(rule), governed_environments(deps, rule), _approvals_by_tier(deps)
-    needs = merge_role_counts([*(by_tier[e.spec.tier] for e in governed), *_own_approvals(governed, rule)])
-    if rule.status.governance is not None and has_unreadable_environment(deps, rule):
-        needs = merge_role_counts([needs, rule.status.governance.approvals])
-    digest, all_needs = rule_digest(written), needs
+    written, governed, needs = as_written(rule), governed_environments(deps, rule), approvals_needed(deps, rule)
+    digest, all_needs, listed = rule_digest(written), needs, rule.status.governance
+    # The roles of an unreadable environment are only known from this list.
+    lacks_roles = bool(listed and listed.unlisted and has_unreadable_environment(deps, rule))
     if isinstance(rule, FreezeWindow):
         # An edit that also removes the override still needs those who could grant it.
         lifted = rule.with_fields(spec=rule.spec.with_fields(lift=as_written(rule).spec.lift))
@@ -291,9 +298,19 @@ async def freeze_or_calendar_approvals(
     own = new_rule_approvals(written, all_needs, digest)
     stacks = (each.metadata.namespace for each in governed)
     everywhere = new_rule_approvals(written, all_needs if needs else (), digest, *stacks)
-    versions = await decide_version(deps, rule, own, everywhere, is_valid=not problem)
+    versions = await decide_version(deps, rule, own, everywhere, is_valid=not (problem or lacks_roles))
     stays = await stays_in_force(deps, rule, needs, rule_digest(rule))
-    return _status_fields(deps, written, versions, listed_governance(rule, needs), problem, stays=stays)
+    listed = listed if lacks_roles else listed_governance(rule, needs)
+    return _status_fields(deps, written, versions, listed, problem, stays=stays)
+
+
+def approvals_needed(deps: Deps, rule: RuleObject) -> tuple[RoleCount, ...]:
+    """Return who has to approve a freeze, calendar, or change system. ``status.governance`` may lack some."""
+    governed, by_tier = governed_environments(deps, rule), _approvals_by_tier(deps)
+    known = [*(by_tier[e.spec.tier] for e in governed), *_own_approvals(governed, rule)]
+    if rule.status.governance is not None and has_unreadable_environment(deps, rule):
+        known.append(rule.status.governance.approvals)
+    return merge_role_counts(known)
 
 
 async def calendar_approved(deps: Deps, calendar: ReleaseCalendar, needs: Sequence[RoleCount], stack: str) -> bool:
@@ -348,7 +365,7 @@ async def stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount
 
 
 def _status_fields(
-    deps: Deps, rule: RuleObject, versions: Versions, governance: Governance | None, problem: str, *, stays: bool
+    deps: Deps, rule: RuleObject, versions: Versions, governance: RequiredApprovals | None, problem: str, *, stays: bool
 ) -> tuple[dict[str, Any], list[Condition]]:
     """Return the fields of a rule object's status that tell of its approvals, and its condition Approved.
 

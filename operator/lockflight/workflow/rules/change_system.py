@@ -12,7 +12,7 @@ from lockflight.api.common import Condition, condition, find, merge
 from lockflight.api.in_force import as_approved, generation_in_force, has_edit
 from lockflight.policy.rules.approved_versions import rule_digest
 from lockflight.ports.operator import Severity
-from lockflight.workflow.rules.approvals import freeze_or_calendar_approvals, stays_in_force
+from lockflight.workflow.rules.approvals import approvals_needed, freeze_or_calendar_approvals, stays_in_force
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
@@ -35,7 +35,7 @@ async def reconcile(deps: Deps, system: ChangeSystem) -> datetime | None:
         return None
     approvals, approved = await freeze_or_calendar_approvals(deps, system)
     unapproved = next((each for each in approved if each.status != "True"), None)
-    generation, needs = meta.generation, approvals["governance"].approvals if approvals["governance"] else ()
+    generation, needs = meta.generation, approvals_needed(deps, system)
     if unapproved and has_edit(system) and await stays_in_force(deps, system, needs, rule_digest(as_approved(system))):
         # With the edit's generation, a connector of an earlier version would send its login to an unapproved address.
         unapproved, generation = None, generation_in_force(system)

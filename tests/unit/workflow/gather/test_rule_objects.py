@@ -249,7 +249,9 @@ async def test_an_edit_that_adds_a_role_needs_that_role() -> None:
 
 async def test_governance_stays_until_its_removal_is_approved() -> None:
     site = await in_force()
-    assert (await site.judge(site.edit(BASELINE, governance=None))).status.governance == BASELINE.spec.governance
+    assert (
+        await site.judge(site.edit(BASELINE, governance=None))
+    ).status.governance.approvals == BASELINE.spec.governance.approvals
     await site.judge(site.edit(OWN, timeout="9m"))
     assert (await site.decide(BASELINE)).status.governance is None
     sealed, free = await site.judge(OWN), await site.judge(OWN)
@@ -264,7 +266,7 @@ async def test_governance_stays_until_its_removal_is_approved() -> None:
 async def test_an_approved_edit_that_is_invalid_does_not_change_the_governance() -> None:
     site = await in_force()
     edited = await site.decide(site.edit(BASELINE, governance=None, **CALENDAR))
-    assert edited.status.governance == BASELINE.spec.governance
+    assert edited.status.governance.approvals == BASELINE.spec.governance.approvals
 
 
 async def test_without_governance_a_rule_shows_nothing_about_approvals() -> None:
