@@ -6,7 +6,11 @@ _NEW_APPROVALS = ("another_signer", "new_approval", *_OTHER_CHANGES, *_CONFIG_RE
 
 _REASONS = (
     (("failed_evidence",), _NEW_APPROVALS, "the CAB has approved since the failure, and was shown it"),
-    (("withdrawal",), _NEW_APPROVALS, "a withdrawal only takes back one's own yes, and there are enough others"),
+    (
+        ("withdrawal", "revoked_delegation"),
+        _NEW_APPROVALS,
+        "a withdrawal only takes back one's own yes, and there are enough others",
+    ),
     (
         ("rejection",),
         (*_OTHER_CHANGES, *_CONFIG_RELEASES),

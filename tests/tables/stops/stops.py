@@ -99,6 +99,19 @@ def _on_the_agenda(**typed):
     return send
 
 
+def _after_deputy(revoke):
+    """The person's approval was given by their deputy."""
+
+    async def send(company, person, names):
+        await _decision("Withdrawn")(company, person, names)
+        await command(company, person, "delegate to dan --role cab --reason Vacation --end 20d --name vacation")
+        await _decision("Approved", onBehalfOf=person)(company, "dan", names)
+        assert (await company.status("ChangeRequest", CHANGE))["phase"] == "Scheduled"
+        await revoke(company, person, names)
+
+    return send
+
+
 def _with_approval(edit):
     async def send(company, person, names):
         await edit(company, person, names)
@@ -214,6 +227,13 @@ STOPS = {
             "yaml": _decision("Withdrawn"),
         },
         typos={"command": "change"},
+    ),
+    "revoked_delegation": Stop(
+        by="carl",
+        forms={
+            "command": _after_deputy(_command(f"delegate revoke vacation {_REASON}")),
+            "yaml": _after_deputy(_edit("Delegation", "vacation", lambda *_: {"revoke": {"reason": WHY}})),
+        },
     ),
     "change_hold": Stop(
         by="sam",

@@ -16,6 +16,7 @@ SAMPLE = (
     ("deferral", "yaml", "deleted_change"),
     ("rejection", "command", "another_signer"),
     ("withdrawal", "command", "wrong_namespace"),
+    ("revoked_delegation", "command", "restart"),
     ("change_hold", "yaml", "second_change"),
     ("change_hold", "command", "next_change"),
     ("cancellation", "yaml", "new_approval"),

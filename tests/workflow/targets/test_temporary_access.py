@@ -11,6 +11,7 @@ from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.changes.temporary_access import refused_subjects
 from lockflight.policy.targets.access.rbac import RbacSubject
 from lockflight.ports.errors import UnreachableError
+from tests.tables.stops.channels import apply
 from tests.workflow.targets.test_access import bindings
 from tests.workflow.targets.test_access_ladder import EDIT, HERE, VIEW, role
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -235,6 +236,8 @@ async def test_a_no_after_the_deployment_ends_access(
     await deployed(fake, "erin")
     await fake.approve("chg-77", *decision)
     await fake.settle()
+    await fake.approve("chg-77", "eve", role="ecab")
+    await fake.restart()
     assert (bindings(fake), len(fake.records(AuditAction.ACCESS_ENDED))) == ((LET_IN, 0) if stays else ({}, 1))
 
 
@@ -263,3 +266,22 @@ async def test_an_end_that_cannot_be_recorded_is_on_time_and_recorded_later(fake
     await fake.restart()
     ended = [(each.spec.subject.name, each.spec.facts["subjects"]) for each in fake.records(AuditAction.ACCESS_ENDED)]
     assert (bindings(fake), ended) == (viewers, [(name, ["Group firefighters"]) for name in ("chg-77", "chg-78")])
+
+
+@pytest.mark.parametrize("is_deployed", [False, True])
+async def test_revoking_a_delegation_ends_the_access_that_its_deputy_has_approved(
+    fake: FakeWorld, *, is_deployed: bool
+) -> None:
+    await fake.edit("ChangeRequest", "chg-77", access=[{**BOX, "subjects": [{"kind": "User", "name": "fay"}]}])
+    period = {"start": "2026-12-01T00:00:00Z", "end": "2026-12-01T09:30:00Z"}
+    spec = {"from": "erin", "to": "dan", "roles": ["ecab"], "reason": "leave", **period}
+    await apply(fake, "erin", "Delegation", fake.stack, "leave", spec)
+    await fake.approve("chg-77", "dan", role="ecab", onBehalfOf="erin")
+    if is_deployed:
+        await fake.promote("payments-1.0.0", "production")
+    await fake.settle()
+    await fake.advance(hours=1)
+    assert bindings(fake) == {"lockflight-access-edit": ["fay"]}, "the end of its time withdraws nothing"
+    assert (await fake.status("ChangeRequest", "chg-77"))["phase"] == ("Review" if is_deployed else "Scheduled")
+    await apply(fake, "erin", "Delegation", fake.stack, "leave", {"revoke": {"reason": "misused"}})
+    assert (bindings(fake), len(fake.records(AuditAction.ACCESS_ENDED))) == ({}, 1)

@@ -167,7 +167,7 @@ class Ballot[E: Entry]:
             if not user or not _approves(entry) or entry.generation != self.generation:
                 continue
             yield from self.authority.questions(entry.by or "", entry.groups, entry.role, self._verb(entry, persons))
-            for delegation in self._delegations(entry, persons):
+            for delegation in _delegations(entry, self.authority.delegations, persons):
                 yield from self.authority.questions(*_principal(delegation), entry.role, self.authority.verb)
 
     def count(self, rights: Rights, now: datetime = FOREVER) -> Count:
@@ -391,7 +391,7 @@ class Ballot[E: Entry]:
         if _is_program(author, rights.persons):
             return None if author in self.authority.relays else "is not among the relay accounts (changeControl.relays)"
         objection = "has no delegation for this role and time"
-        for delegation in self._delegations(entry, rights.persons):
+        for delegation in _delegations(entry, self.authority.delegations, rights.persons):
             if seen_at is None or not is_in_force(delegation, seen_at):
                 continue
             # A deputy's decision only counts while the person who delegated still has the right to decide.
@@ -406,15 +406,19 @@ class Ballot[E: Entry]:
         entry, seen_at = self.entries[index], self.first_seen.get(index)
         if _is_program(entry.by or "", persons):
             return entry.by in self.authority.relays
-        return seen_at is not None and any(is_in_force(each, seen_at) for each in self._delegations(entry, persons))
+        return has_delegation(entry, seen_at, self.authority.delegations, persons)
 
-    def _delegations(self, entry: E, persons: Persons) -> Iterator[Delegation]:
-        """Delegations from the person named in the entry to its author, in force or not."""
-        name, author = _on_behalf_of(entry), entry.by or ""
-        if name is not None and is_person(author, persons):
-            yield from (
-                each for each in self.authority.delegations if appoints(each, name, author, entry.role, persons)
-            )
+
+def has_delegation(entry: Entry, seen_at: datetime | None, delegations: Sequence[Delegation], persons: Persons) -> bool:
+    """Whether a deputy's entry was first seen under a delegation that has not been revoked or deleted since."""
+    return seen_at is not None and any(is_in_force(d, seen_at) for d in _delegations(entry, delegations, persons))
+
+
+def _delegations(entry: Entry, delegations: Sequence[Delegation], persons: Persons) -> Iterator[Delegation]:
+    """Delegations from the person named in the entry to its author, in force or not."""
+    name, author = _on_behalf_of(entry), entry.by or ""
+    if name is not None and is_person(author, persons):
+        yield from (each for each in delegations if appoints(each, name, author, entry.role, persons))
 
 
 def appoints(delegation: Delegation, person: str, deputy: str, role: str, persons: Persons) -> bool:

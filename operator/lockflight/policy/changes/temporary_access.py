@@ -6,22 +6,28 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find, parse_duration
+from lockflight.api.delegation import Delegation
 from lockflight.api.environment_rules import AccessLevel, TemporaryAccess
+from lockflight.policy.approvals.counting import has_delegation
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.separation_of_duties import is_among, same_person
+from lockflight.policy.approvals.separation_of_duties import is_among, is_person, same_person
 from lockflight.policy.changes.outcome import remaining_environments
 from lockflight.policy.targets.access.grants import Grant, rbac_subject
 from lockflight.policy.targets.access.rbac import RbacSubject
 
 
 def active_grants(
-    changes: Iterable[ChangeRequest], environment: str, now: datetime, persons: Persons
+    changes: Iterable[ChangeRequest],
+    environment: str,
+    now: datetime,
+    persons: Persons,
+    delegations: Sequence[Delegation],
 ) -> tuple[Grant, ...]:
     """Return the access that the changes grant at ``now``."""
     return tuple(
         Grant(AccessLevel(entry.level), subjects, change.metadata.name, until)
         for change in changes
-        if not _was_stopped_since_its_use(change, persons)
+        if not _was_stopped_since_its_use(change, persons, delegations)
         for entry, start, until in _periods(change, environment)
         if start <= now < until and (subjects := _subjects(change, entry, persons))
     )
@@ -77,7 +83,7 @@ def _was_edited_since_its_use(change: ChangeRequest) -> bool:
     return all(each.generation != change.metadata.generation for each in counted)
 
 
-def _was_stopped_since_its_use(change: ChangeRequest, persons: Persons) -> bool:
+def _was_stopped_since_its_use(change: ChangeRequest, persons: Persons, delegations: Sequence[Delegation]) -> bool:
     """Whether it was rejected, or too few of its approvals are left. Once carried out, it stays approved."""
     status = change.status
     if not status.used_by:
@@ -88,18 +94,19 @@ def _was_stopped_since_its_use(change: ChangeRequest, persons: Persons) -> bool:
         # Its approvals are still counted, including new ones.
         return False
     withdrawals = [(index, each) for index, each in status.decisions.items() if each.decision == "Withdrawn"]
+    seen = {each.index: each.at for each in status.observed}
+
+    def stands(index: int, entry: Approval) -> bool:
+        is_by_deputy = entry.deputy is not None and is_person(entry.deputy, persons)
+        if is_by_deputy and not has_delegation(entry, seen.get(index), delegations, persons):
+            return False
+        later = (each for n, each in withdrawals if n > index and each.role == entry.role)
+        return not any(persons.same(each.decider, entry.decider) for each in later)
+
     for need in status.roles_required:
         indexes = (index for use in status.used_by for index in status.approvals_of(use, {need.role}))
-        counted = {
-            index: status.approvals[index].decider for index in indexes if status.approvals[index].role == need.role
-        }
-        standing = [
-            name
-            for index, name in counted.items()
-            if not any(
-                n > index and each.role == need.role and persons.same(each.decider, name) for n, each in withdrawals
-            )
-        ]
+        counted = {index: status.approvals[index] for index in indexes if status.approvals[index].role == need.role}
+        standing = [entry.decider for index, entry in counted.items() if stands(index, entry)]
         if len(standing) < len(counted) and len(set(map(same_person, standing))) < need.count:
             return True
     return False

@@ -124,7 +124,7 @@ def scheduled(start, end):
     ],
 )
 def test_access_lasts_from_the_approval_for_its_duration_within_the_schedule(made, until, changes_at):
-    assert [each.until for each in temporary_access.active_grants([made], "production", NOW, persons=BUILT_IN)] == (
+    assert [each.until for each in temporary_access.active_grants([made], "production", NOW, BUILT_IN, ())] == (
         [until] if until else []
     )
     assert temporary_access.grants_access(made, "production", NOW) is (until is not None)
@@ -147,7 +147,7 @@ def test_access_lasts_from_the_approval_for_its_duration_within_the_schedule(mad
 )
 def test_approvers_grant_nothing_to_themselves_or_their_groups(kind, name, entry, is_granted):
     made = asking([{"kind": kind, "name": name}], approvals=(entry,))
-    assert bool(temporary_access.active_grants([made], "production", NOW, persons=BUILT_IN)) is is_granted
+    assert bool(temporary_access.active_grants([made], "production", NOW, BUILT_IN, ())) is is_granted
 
 
 def debt(gate, **given):

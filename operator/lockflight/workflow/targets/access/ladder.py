@@ -16,6 +16,7 @@ from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import CANARY, ENVIRONMENT_LABEL, STACK_LABEL, Tier
+from lockflight.api.delegation import Delegation
 from lockflight.api.deployer import home_of_account
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import ACCESS_UNTIL_ANNOTATION, AccessLevel
@@ -64,7 +65,8 @@ async def temporary_access(deps: Deps, stack: str, environment: str, *, fresh: b
         changes = tuple(c for c in read if isinstance(c, ChangeRequest))
     if not changes:
         return ()
-    return active_grants(changes, environment, deps.clock.now(), _persons(deps, stack, environment))
+    delegations = deps.store.list_cached(Delegation, deps.options.root_namespace, stack)
+    return active_grants(changes, environment, deps.clock.now(), _persons(deps, stack, environment), delegations)
 
 
 def _persons(deps: Deps, stack: str, name: str) -> Persons:
