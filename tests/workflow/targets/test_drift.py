@@ -363,7 +363,7 @@ async def test_drift_from_before_detection_was_turned_off_is_not_recorded_again(
     assert [row["what"] for row in rows] == ["was written by gus with emergency access"]
 
 
-async def test_without_drift_detection_only_findings_that_are_still_compared_are_settled(fake: FakeWorld) -> None:
+async def test_without_drift_detection_each_finding_is_settled_once_it_is_gone(fake: FakeWorld) -> None:
     async def settled() -> list[bool]:
         return ["settled" in row for row in (await fake.status("ChangeRequest", RECORD))["findings"]]
 
@@ -384,5 +384,10 @@ async def test_without_drift_detection_only_findings_that_are_still_compared_are
     assert ("image" in image["what"], "replicas" in replicas["what"], await settled()) == (True, True, [False, False])
 
     fake.helm.mutate = scaled()
+    await fake.restart()
     await look(fake)
     assert await settled() == [True, False]
+    await look(fake)
+    fake.helm.mutate = as_it_was
+    await look(fake)
+    assert await settled() == [True, True]

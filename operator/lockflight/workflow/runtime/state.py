@@ -167,8 +167,6 @@ class DriftResults:
         self._checks: dict[TargetKey, DriftCheck] = {}
         self._differences: dict[TargetKey, tuple[Difference, ...]] = {}
         self._findings: dict[TargetKey, dict[UnauthorizedWrite, str]] = {}
-        self.always_compared: dict[TargetKey, set[UnauthorizedWrite]] = {}
-        """The open findings that this process has seen without a drift check, and so can see end without one."""
 
     def last_check(self, target: TargetKey) -> DriftCheck | None:
         """The last drift check; None if there was none, or if it was invalidated."""

@@ -4,7 +4,7 @@ Each difference is also recorded as a "finding" in the target's ChangeRequest fo
 ``revert.py`` then corrects the drift if the rules ask for that.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any, Final
@@ -31,7 +31,7 @@ from lockflight.workflow.targets.access.openings import without_work_of_activiti
 from lockflight.workflow.targets.access.unauthorized import record_findings, records_of
 from lockflight.workflow.targets.drift import live_objects
 from lockflight.workflow.targets.drift.own_work import work_stamp
-from lockflight.workflow.targets.drift.revert import open_record, revert_drift
+from lockflight.workflow.targets.drift.revert import revert_drift
 
 _RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often to check a target that has drifted or could not be compared."""
@@ -250,7 +250,7 @@ async def record_differences(
     recorded = deps.drift.findings(target)
     if recorded is None:
         # After a restart, continue with the open findings in the records.
-        recorded = _recorded_findings(deps, environment, application)
+        recorded = _open_findings(records_of(deps, environment, application))
     differences = await without_work_of_activities(deps, environment, application, differences, recorded)
     since = f"since {deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     findings = [continued_finding(difference, recorded) for difference in differences]
@@ -259,42 +259,55 @@ async def record_differences(
     complete = complete and not (last_check is not None and isinstance(last_check.drift, PlanProblem))
     deps.drift.record_findings(target, present if complete else {**recorded, **present})
     rows = [UnauthorizedWrite(f.object, f.what, f.by, revision) for f, revision in present.items()]
-    always_compared = deps.drift.always_compared.setdefault(target, set())
-    always_compared.update(continued_finding(each, recorded) for each in deps.drift.differences(target))
     await record_findings(deps, environment, application, rows)
     row = environment.target_of(application)
     if row is None or not complete or deps.store.promotion(row.promotion_uid) is None:
         return
-    if was_compared(deps, environment, row):
-        await settle_findings(deps, environment, row, lambda each: each not in present)
-    elif drift_mode(effective_environment(deps, environment).spec) is DriftMode.OFF:
-        # What only a drift check finds may still be there.
-        await settle_findings(deps, environment, row, lambda each: each in always_compared and each not in present)
-    else:
-        return
-    always_compared.intersection_update(present)
+    records = [each for each in records_of(deps, environment, application) if not each.status.has_ended]
+    unseen = {each: revision for each, revision in _open_findings(records).items() if each not in present}
+    if unseen and not was_compared(deps, environment, row):
+        if drift_mode(effective_environment(deps, environment).spec) is not DriftMode.OFF:
+            return
+        standing = await _find_again(deps, environment, row, unseen)
+        # While they are open, the target is not idle.
+        deps.drift.record_findings(target, present | {each: unseen[each] for each in standing})
+        unseen = {each: revision for each, revision in unseen.items() if each not in standing}
+    for record in records if unseen else ():
+        await _settle_findings(deps, environment, row, record, unseen)
 
 
-def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[UnauthorizedWrite, str]:
-    """Return the open findings that comparisons have put into the target's records, each with its ``revision``."""
-    return {
-        UnauthorizedWrite(row.object, row.what, row.changed_by or ""): row.revision
-        for record in records_of(deps, environment, application)
-        for row in record.status.findings
-        if row.settled is None and not row.revision.startswith(WRITTEN_UNTIL)
-    }
+async def _find_again(
+    deps: Deps, environment: Environment, row: TargetStatus, findings: Collection[UnauthorizedWrite]
+) -> Collection[UnauthorizedWrite]:
+    """Return the findings that may still be there. With mode Off, no other drift check comes that could tell."""
+    stamp = work_stamp(deps, environment, row)
+    drift = await _find_drift(deps, environment, effective_environment(deps, environment), row, {})
+    if isinstance(drift, PlanProblem) or stamp is None or work_stamp(deps, environment, row) != stamp:
+        return findings
+    return {continued_finding(each, findings) for each in drift.differences} & set(findings)
 
 
-async def settle_findings(
-    deps: Deps, environment: Environment, target: TargetStatus, is_gone: Callable[[UnauthorizedWrite], bool]
+def _open_findings(records: Iterable[ChangeRequest]) -> dict[UnauthorizedWrite, str]:
+    """Return the open findings that comparisons have put into the records, each with its ``revision``."""
+    rows = (row for record in records for row in record.status.findings)
+    return {finding: row.revision for row in rows if (finding := _open_finding(row))}
+
+
+def _open_finding(row: FindingStatus) -> UnauthorizedWrite | None:
+    """Return the finding of a row, unless it has ended or no comparison can see it."""
+    if row.settled is not None or row.object.startswith("Namespace/") or row.revision.startswith(WRITTEN_UNTIL):
+        return None
+    return UnauthorizedWrite(row.object, row.what, row.changed_by or "")
+
+
+async def _settle_findings(
+    deps: Deps,
+    environment: Environment,
+    target: TargetStatus,
+    record: ChangeRequest,
+    gone: Collection[UnauthorizedWrite],
 ) -> None:
-    """Note in the open record how each finding that ``is_gone`` has ended.
-
-    Call it only if the target was completely compared. Raises PortError; call it again then.
-    """
-    record = open_record(deps, environment, target.application)
-    if record is None:
-        return
+    """Note in the record how each finding that is gone has ended. Raises PortError; call it again then."""
     now = deps.clock.now()
     row = environment.drift_of(target.application)
     promotion = deps.store.promotion(target.promotion_uid)
@@ -302,9 +315,7 @@ async def settle_findings(
     covering_change = deps.store.get(ChangeRequest, environment.metadata.namespace, change) if change else None
 
     def with_ending(finding: FindingStatus) -> FindingStatus:
-        stands = not is_gone(UnauthorizedWrite(finding.object, finding.what, finding.changed_by or ""))
-        is_compared = not finding.object.startswith("Namespace/") and not finding.revision.startswith(WRITTEN_UNTIL)
-        if finding.settled is not None or stands or not is_compared:
+        if _open_finding(finding) not in gone:
             return finding
         outcome = finding_outcome(finding, environment.metadata.name, target, row, covering_change)
         return finding.with_fields(settled=outcome, settled_at=now)
