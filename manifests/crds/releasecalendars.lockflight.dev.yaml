@@ -880,7 +880,7 @@ spec:
                   change and removal.
                 properties:
                   approvals:
-                    description: Approvals required for the environment, its baseline, its calendar and every edited freeze.
+                    description: The roles.
                     items:
                       description: How many different people with a role are required.
                       properties:
@@ -899,12 +899,16 @@ spec:
                       required:
                       - role
                       type: object
-                    maxItems: 8
+                    maxItems: 64
                     minItems: 1
                     type: array
                     x-kubernetes-list-map-keys:
                     - role
                     x-kubernetes-list-type: map
+                  unlisted:
+                    description: How many more roles must approve than fit into approvals.
+                    format: int64
+                    type: integer
                 required:
                 - approvals
                 type: object

@@ -260,7 +260,7 @@ class FakeCluster:
         change = session.change and f"{session.change} {until_text(until)}"
         fields = (until_text(session.since), session.by, session.reason, until_text(until), change)
         noted = "\n".join(filter(None, (current.guard_changed, CLOSED_SESSION + "\t=".join(fields))))
-        self.namespaces[namespace] = replace(current, break_glass=None, guard_changed=noted)
+        self.namespaces[namespace] = replace(current, break_glass=None, guard_changed=noted, noted_at=self._clock.now())
         return True
 
     async def forget_guard_changes(self, namespace: str, expected: str) -> None:

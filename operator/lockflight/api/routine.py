@@ -55,6 +55,7 @@ class Opening(Schema):
     opened_by: ObjectName | None = Field(None, description="User who opened it.")
     since: Time = Field(description="When it was opened.")
     until: Time = Field(description="When it was due to close.")
+    ended_at: Time | None = Field(None, description="When it was closed, if the operator or guard close did that.")
     closed_at: Time | None = Field(None, description="When it was found closed, and writes was completed.")
     writes: Annotated[tuple[Write, ...], Field(max_length=MAX_WRITES)] = Field(
         (), description="What was written meanwhile."

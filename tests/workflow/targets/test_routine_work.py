@@ -10,12 +10,13 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import TIER_LABEL
 from lockflight.handlers.controller import reconcile
+from lockflight.policy.changes.account import account_of
 from lockflight.policy.targets.access.grants import permanent_grants, until_text, without_revoked
 from lockflight.policy.targets.access.guard import BreakGlassSession, guard_settings, with_closed_session
 from lockflight.policy.targets.access.selftest import AdmissionStatus
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.routine import job_problem
-from lockflight.ports.errors import RefusedError
+from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.targets.access import selftest
 from lockflight.workflow.targets.drift.compare import compare_namespace
@@ -409,6 +410,95 @@ async def test_an_activity_covers_its_opening_during_an_outage_but_no_later_emer
     (opening,) = (await production.world.status("ChangeRequest", "repair"))["openings"]
     assert [write["object"] for write in opening["writes"]] == ["ConfigMap planned"]
     assert any("Deployment" in each for each in production.unauthorized())
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["audit trail", "operator"])
+async def test_an_activity_that_has_ended_during_an_outage_still_covers_its_opening(production, restarts):
+    await production.plan_activity()
+    world, down_since = production.world, production.world.clock.now()
+    world.clock.advance(timedelta(minutes=5))
+    production.work_unseen("repair", "planned", change="repair")
+    production.set_image()
+    if restarts:
+        world.clock.advance(timedelta(hours=9))
+        await world.restart(down_since=down_since)
+    else:
+        world.cluster.refused["create", "AuditRecord"] = UnreachableError("no answer")
+        await production.reconcile()
+        await production.look()
+        await production.look(minutes=540)
+        world.cluster.refused.clear()
+    await production.reconcile()
+    await production.look()
+    assert production.unauthorized() == []
+    (closed,) = world.records(AuditAction.GUARD_CLOSED)
+    written = {write["object"] for write in closed.spec.facts["writes"]}
+    assert (closed.spec.subject.name, written) == ("repair", {"ConfigMap planned", "Deployment payments-app"})
+
+
+@pytest.mark.parametrize("step", ["approve", "withdraw", "cancel"])
+async def test_an_opening_is_emergency_access_if_its_activity_was_decided_during_the_same_outage(production, step):
+    await production.plan_activity(approved=step != "approve")
+    world, down_since = production.world, production.world.clock.now()
+    world.clock.advance(timedelta(minutes=5))
+    production.work_unseen("repair", change="repair")
+    if step == "cancel":
+        await world.edit("ChangeRequest", "repair", cancel={"reason": "not today"})
+    else:
+        await world.approve("repair", decision="Approved" if step == "approve" else "Withdrawn")
+    noted = world.cluster.namespaces[TARGET]
+    world.cluster.namespaces[TARGET] = replace(noted, guard_changed="")
+    await world.restart(down_since=down_since)
+    await production.change_namespace(guard_changed=noted.guard_changed)
+    (finding,) = production.unauthorized()
+    assert "emergency access: by ines" in finding
+
+
+async def test_the_guard_closes_with_its_activity_while_nothing_can_be_recorded(production):
+    await production.plan_activity()
+    world = production.world
+    world.cluster.refused["create", "AuditRecord"] = UnreachableError("no answer")
+    await production.open_guard("repair")
+    await world.advance(minutes=5)
+    await world.edit("ChangeRequest", "repair", cancel={"reason": "not today"})
+    await world.advance(minutes=1)
+    assert world.cluster.namespaces[TARGET].break_glass is None
+    world.cluster.refused.clear()
+    await production.reconcile()
+    assert (production.unauthorized(), len(production.facts(AuditAction.GUARD_CLOSED))) == ([], 1)
+
+
+@pytest.mark.parametrize(
+    ("closer", "told"),
+    [
+        ("operator", "until 2026-12-01 10:05 UTC"),
+        ("operator, unrecorded", "until 2026-12-01 10:05 UTC"),
+        ("guard close", "until 2026-12-01 09:15 UTC"),
+        ("kubectl", "due to close 2026-12-01 10:05 UTC, found closed 2026-12-01 18:15 UTC"),
+    ],
+)
+async def test_the_end_of_an_outage_is_not_told_as_the_end_of_an_opening(production, closer, told):
+    world = production.world
+    if closer != "operator, unrecorded":
+        await production.open_guard()
+    world.cluster.refused["create", "AuditRecord"] = UnreachableError("no answer")
+    if closer == "operator, unrecorded":
+        await production.open_guard()
+    if closer.startswith("operator"):
+        await world.advance(hours=1)
+    else:
+        production.work_unseen("INC-1")
+    if closer == "guard close":
+        world.cluster.namespaces[TARGET] = replace(world.cluster.namespaces[TARGET], noted_at=world.clock.now())
+        world.clock.advance(timedelta(minutes=1))
+        production.create("certificate", by="")
+    world.clock.advance(timedelta(hours=9))
+    world.cluster.refused.clear()
+    await world.restart()
+    await production.reconcile()
+    assert told in str(account_of(ChangeRequest.model_validate(await world.raw("ChangeRequest", RECORD))))
+    (closed,) = production.facts(AuditAction.GUARD_CLOSED)
+    assert ("endedAt" in closed, closed["writes"]) == (closer != "kubectl", [])
 
 
 async def test_scaling_while_the_guard_is_open_is_listed_there(production):

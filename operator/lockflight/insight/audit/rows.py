@@ -187,10 +187,11 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
             return f"{event.release}: commit {event.reading.revision} of {event.reading.repository}"
         # One type stands for both the opening and the closing of the guard.
         case events.GuardChanged() if record.spec.action is AuditAction.GUARD_OPENED:
-            return ": ".join(filter(None, (f"{event.namespace} until {event.until}", event.reason)))
+            return ": ".join(filter(None, (f"{event.namespace} from {event.since} until {event.until}", event.reason)))
         case events.GuardChanged():
             written = dict.fromkeys(each.object for each in event.writes)
-            return f"{event.namespace}: {', '.join(written) or 'no write was found'}"
+            closed = f"closed {event.ended_at}" if event.ended_at else "found closed"
+            return f"{event.namespace}, {closed}: {', '.join(written) or 'no write was found'}"
         case events.TookEffect():
             return f"version {event.generation} replaces version {event.replaces}"
         case events.AdverseEventRecorded(adverse_event=adverse):

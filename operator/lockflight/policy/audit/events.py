@@ -435,7 +435,9 @@ class Access(Event):
 class GuardChanged(Event):
     """GuardOpened or GuardClosed. ``as_model`` gives the Opening."""
 
+    since: str = ""
     until: str = ""
+    ended_at: str = ""
     reason: str | None = None
     writes: tuple[Operated, ...] = ()
 

@@ -15,6 +15,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest, find
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_OPENINGS, Opening, Write
+from lockflight.policy.approvals.counted import had_approvals_at
 from lockflight.policy.changes.unauthorized import finding_of
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
@@ -29,7 +30,15 @@ _CLOCK_SKEW: Final = timedelta(minutes=1)
 
 
 def why_not_covered(change: ChangeRequest, environment: Environment, namespace: str, until: datetime) -> str:
-    """Why the change does not let the guard of a namespace be open until then; empty if it does."""
+    """Why the change does not let the guard of a namespace be open from now until then; empty if it does."""
+    authorized = find(change.status.conditions, reasons.AUTHORIZED)
+    problem = _why_not_meant(change, environment, namespace, until)
+    if problem or authorized is None or authorized.status == "True":
+        return problem
+    return f"change {change.metadata.name} is not authorized ({authorized.message})"
+
+
+def _why_not_meant(change: ChangeRequest, environment: Environment, namespace: str, until: datetime) -> str:
     name, spec = change.metadata.name, change.spec
     if spec.activity is None or spec.schedule is None:
         return f"change {name} is no activity"
@@ -42,17 +51,38 @@ def why_not_covered(change: ChangeRequest, environment: Environment, namespace: 
     authorized = find(change.status.conditions, reasons.AUTHORIZED)
     if authorized is None or change.status.observed_generation != change.metadata.generation:
         return f"change {name} has not been checked since it was edited"
-    if authorized.status != "True":
-        return f"change {name} is not authorized ({authorized.message})"
     if until > spec.schedule.end:
         return f"the schedule of change {name} ends at {format_utc(spec.schedule.end)}"
     return ""
 
 
-def was_opened_early(change: ChangeRequest, session: BreakGlassSession) -> bool:
-    """Whether the session began before the schedule of the change. The operator may have been down since."""
-    schedule = change.spec.schedule
-    return schedule is not None and session.since is not None and session.since < schedule.start - _CLOCK_SKEW
+def covered_opening(
+    change: ChangeRequest, environment: Environment, namespace: str, session: BreakGlassSession, *, is_unwatched: bool
+) -> bool:
+    """Whether the change covered the session when that began. After an outage, it may have ended or begun since.
+
+    With ``is_unwatched``, no operator ran then, so an edit or a no that was found afterward may have come first.
+    """
+    status, schedule, since = change.status, change.spec.schedule, session.since
+    authorized = find(status.conditions, reasons.AUTHORIZED)
+    if not (authorized and schedule and session.until) or _why_not_meant(change, environment, namespace, session.until):
+        return False
+    is_authorized, changed_at = authorized.status == "True", authorized.last_transition_time
+    if since is None:
+        return is_authorized
+    seen = {each.index for each in status.observed if each.at <= since}
+    later = (entry for index, entry in status.decisions.items() if index not in seen)
+    if since < schedule.start - _CLOCK_SKEW or (is_unwatched and any(each.decision != "Approved" for each in later)):
+        return False
+    if changed_at <= since + (_CLOCK_SKEW if is_authorized and not is_unwatched else timedelta()):
+        return is_authorized
+    if not seen or not had_approvals_at(change, since):
+        return False
+    last = status.approvals[max(seen)]
+    # A hold and a cancellation are edits, too, but they keep the plan.
+    return last.generation == change.metadata.generation or (
+        not is_unwatched and last.plan_digest == status.plan_digest
+    )
 
 
 def is_opening_of(opening: Opening, session: BreakGlassSession | None) -> bool:
@@ -97,14 +127,18 @@ def write_of(difference: Difference) -> Write:
     )
 
 
-def writes_between(objects: Iterable[Manifest], begin: datetime, end: datetime) -> Iterator[Write]:
-    """The objects that others than the deployer and Kubernetes last wrote in that time, according to their metadata."""
-    first, last = until_text(begin), until_text(end)
+def writes_during(objects: Iterable[Manifest], opening: Opening, end: datetime) -> Iterator[Write]:
+    """The objects that others than the deployer and Kubernetes last wrote in an opening, according to their metadata.
+
+    A marked object counts until ``end``, its latest end, because a permitted writer may have changed it again.
+    """
+    first, closed = until_text(opening.since), min(end, opening.ended_at or end)
     for obj in objects:
         metadata = obj["metadata"]
         # A ReplicaSet inherits the mark of its Deployment.
         is_inherited = obj["kind"] == "ReplicaSet" and metadata.get("ownerReferences")
         by = None if is_inherited else (metadata.get("annotations") or {}).get(BREAK_GLASS_ANNOTATION)
+        last = until_text(end if by else closed)
         is_new = first <= metadata.get("creationTimestamp", "") <= last
         if first <= written_at(obj) <= last or (is_new and by):
             what = "was created" if is_new else "was changed"

@@ -2,7 +2,9 @@
 
 from datetime import UTC, datetime, timedelta
 
-from lockflight.policy.targets.access.guard import break_glass_session
+import pytest
+
+from lockflight.policy.targets.access.guard import break_glass_session, closed_sessions, namespace_of
 
 UNTIL = datetime(2026, 3, 3, 12, tzinfo=UTC)
 ANNOTATIONS = {
@@ -33,3 +35,24 @@ def test_a_session_with_an_invalid_end_is_expired() -> None:
     assert glass is not None
     assert glass.is_expired(UNTIL)
     assert str(glass) == "by somebody until ?: "
+
+
+@pytest.mark.parametrize(
+    ("written", "owns", "ends"),
+    [
+        ("10:30", ["guard-changed"], [None, "10:30"]),
+        ("09:30", ["guard-changed"], ["09:30", None]),
+        ("10:00", ["guard-changed"], [None, None]),
+        ("10:30", ["guard-changed", "break-glass-until"], [None, None]),
+    ],
+    ids=["guard close", "kubectl closed the second", "the same client opened the second", "it has opened a third"],
+)
+def test_only_the_write_that_noted_a_closing_tells_its_time(written, owns, ends) -> None:
+    note = "\n".join(
+        f"closed\t=2026-03-03T{at}:00Z\t=jo\t=INC-1\t=2026-03-03T12:00:00Z\t=" for at in ("09:00", "10:00")
+    )
+    fields = {"f:metadata": {"f:annotations": {".": {}, **{f"f:lockflight.dev/{name}": {} for name in owns}}}}
+    namespace = namespace_of(
+        {"name": "shop", "managedFields": [{"time": f"2026-03-03T{written}:00Z", "fieldsV1": fields}]}
+    )
+    assert [each.ended_at and f"{each.ended_at:%H:%M}" for each in closed_sessions(note, namespace.noted_at)] == ends

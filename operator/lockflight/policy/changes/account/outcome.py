@@ -11,6 +11,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest, Use
 from lockflight.api.environment_rules import Debt
 from lockflight.api.history import StageResult
+from lockflight.api.routine import Opening
 from lockflight.policy.approvals.counted import approvals_in_status
 from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.changes.account.request import SKIPPED
@@ -57,11 +58,21 @@ def outcome_statements(
         settled = f"; {finding.settled}" if finding.settled else ""
         yield unusual(Part.OUTCOME, "Found", f"{finding.object}: {finding.what} ({found}){settled}")
     for opening in status.openings or ():
-        since, until = (moment(each, zone) for each in (opening.since, opening.closed_at or opening.until))
-        text = f"{opening.namespace}, by {opening.opened_by or 'an unknown user'}, from {since} until {until}"
+        text = f"{opening.namespace}, by {opening.opened_by or 'an unknown user'}, {_period_of(opening, zone)}"
         yield unusual(Part.OUTCOME, "Guard opened", text)
         if writes := [*map(str, opening.writes), *filter(None, [opening.incomplete])]:
             yield detail(Part.OUTCOME, "Written meanwhile", writes[0], writes[1:])
+
+
+def _period_of(opening: Opening, zone: tzinfo | None) -> str:
+    since, due, ended = (
+        moment(each, zone) for each in (opening.since, opening.until, opening.ended_at or opening.until)
+    )
+    if opening.ended_at is None and opening.closed_at is not None:
+        return f"from {since}, due to close {due}, found closed {moment(opening.closed_at, zone)}"
+    if opening.ended_at is not None and opening.ended_at > opening.until and ended != due:
+        return f"from {since}, due to close {due}, closed {ended}"
+    return f"from {since} until {ended}"
 
 
 def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:

@@ -41,6 +41,8 @@ class BreakGlassSession:
     """The activity under which it was opened, as the opener says."""
     since: datetime | None = field(default=None, kw_only=True)
     """When it was opened, according to the API server."""
+    ended_at: datetime | None = field(default=None, kw_only=True)
+    """When it was closed, if that is known."""
 
     def is_expired(self, now: datetime) -> bool:
         """Whether the session has expired and must be ended."""
@@ -73,8 +75,18 @@ def break_glass_session(
 
 def _has_opened(entry: Mapping[str, Any]) -> bool:
     """Whether an entry of managedFields has written the end of the session."""
-    annotations = ((entry.get("fieldsV1") or {}).get("f:metadata") or {}).get("f:annotations") or {}
-    return f"f:{BREAK_GLASS_UNTIL_ANNOTATION}" in annotations
+    return f"f:{BREAK_GLASS_UNTIL_ANNOTATION}" in _owned_annotations(entry)
+
+
+def _has_only_noted(entry: Mapping[str, Any]) -> bool:
+    """Whether an entry of managedFields has written only the note about closed sessions, and so has its time."""
+    fields = entry.get("fieldsV1") or {}
+    is_only_annotations = fields.keys() == {"f:metadata"} and fields["f:metadata"].keys() == {"f:annotations"}
+    return is_only_annotations and _owned_annotations(entry).keys() - {"."} == {f"f:{GUARD_CHANGED_ANNOTATION}"}
+
+
+def _owned_annotations(entry: Mapping[str, Any]) -> Mapping[str, Any]:
+    return ((entry.get("fieldsV1") or {}).get("f:metadata") or {}).get("f:annotations") or {}
 
 
 def _instant(text: str) -> datetime | None:
@@ -97,6 +109,8 @@ class TargetNamespace:
     """The labels that bind the namespace, and the users who may write there."""
     guard_changed: str = ""
     """Changes to the guard and closed sessions that may not be in the audit trail yet, as noted by the API server."""
+    noted_at: datetime | None = field(default=None, kw_only=True)
+    """When the operator or ``guard close`` last wrote ``guard_changed``. The API server dates none of its own notes."""
     restricted: frozenset[str] = frozenset()
     """Of a stack's own namespace: the environments to which only certain people may promote."""
 
@@ -198,12 +212,20 @@ def with_closed_session(changes: str, metadata: Mapping[str, Any]) -> str:
     return "\n".join(filter(None, (changes, CLOSED_SESSION + "\t=".join(fields))))
 
 
-def closed_sessions(text: str) -> Iterator[BreakGlassSession]:
-    """The sessions that the API server noted on the Namespace when they were closed, oldest first."""
+def closed_sessions(text: str, noted_at: datetime | None = None) -> list[BreakGlassSession]:
+    """The sessions that were noted on the Namespace when they were closed, oldest first.
+
+    ``noted_at`` is the end of the last one that began before it. In the same second, it may be that of an opening.
+    """
+    sessions = []
     for line in (each for each in text.split("\n") if each.startswith(CLOSED_SESSION)):
         since, *values = line.removeprefix(CLOSED_SESSION).split("\t=")
         if session := break_glass_session(dict(zip(SESSION_ANNOTATIONS, values, strict=False))):
-            yield replace(session, since=_instant(since))
+            sessions.append(replace(session, since=_instant(since)))
+    begun = [n for n, each in enumerate(sessions) if noted_at and (each.since or noted_at) <= noted_at]
+    if begun and (last := sessions[begun[-1]]).since not in (None, noted_at):
+        sessions[begun[-1]] = replace(last, ended_at=noted_at)
+    return sessions
 
 
 def is_guarded(settings: frozenset[str]) -> bool:
@@ -223,6 +245,7 @@ def _describe_setting(setting: str) -> str:
 
 def namespace_of(metadata: Mapping[str, Any]) -> TargetNamespace:
     labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
+    noted = (_instant(str(each.get("time"))) for each in metadata.get("managedFields") or () if _has_only_noted(each))
     return TargetNamespace(
         name=metadata["name"],
         labels=labels,
@@ -230,5 +253,6 @@ def namespace_of(metadata: Mapping[str, Any]) -> TargetNamespace:
         break_glass=break_glass_session(annotations, metadata.get("managedFields") or ()),
         settings=guard_settings(labels, annotations),
         guard_changed=annotations.get(GUARD_CHANGED_ANNOTATION, ""),
+        noted_at=next(noted, None),
         restricted=frozenset(annotations.get(PROMOTERS_ANNOTATION, "").split()),
     )

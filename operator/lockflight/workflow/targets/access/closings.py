@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Manifest, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening, Write
-from lockflight.policy.changes.openings import is_opening_of, latest_end, with_opening, writes_between
+from lockflight.policy.changes.openings import is_opening_of, latest_end, with_opening, writes_during
 from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, UnauthorizedWrite, owner_of
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import TargetNamespace
@@ -55,12 +55,12 @@ async def _close(
     end = min(filter(None, (latest_end(opening, openings), next_session.since if next_session else None)))
     objects, lacks = await _read_objects(deps, namespace.name)
     lacks += filter(None, [opening.incomplete])
-    written = list(writes_between(objects, opening.since, end))
+    written = list(writes_during(objects, opening, end))
     record = change.spec.unauthorized
     found = [row for row in _findings(deps, environment, opening) if row.first_seen >= opening.since] if record else []
     # After an outage, the differences of several openings are found at once. Their objects tell them apart.
     for other in (each for each in openings if each.closed_at is None or each.closed_at > opening.since):
-        theirs = {write.object for write in writes_between(objects, other.since, latest_end(other, openings))}
+        theirs = {write.object for write in writes_during(objects, other, latest_end(other, openings))}
         theirs -= {write.object for write in written}
         found = [row for row in found if row.first_seen < other.since or owner_of(row) not in theirs]
     differences = (

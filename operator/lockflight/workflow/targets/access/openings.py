@@ -16,10 +16,10 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.policy.audit.events import GuardChanged
 from lockflight.policy.changes.openings import (
+    covered_opening,
+    has_times_of,
     is_opening_of,
     opening_key,
-    was_opened_early,
-    why_not_covered,
     with_opening,
     write_of,
 )
@@ -59,14 +59,25 @@ def change_of_session(deps: Deps, stack: str, namespace: TargetNamespace) -> Cha
 async def covering_activity(
     deps: Deps, environment: Environment, namespace: str, session: BreakGlassSession
 ) -> ChangeRequest | None:
-    """The activity that a new session names, if it covers the session. Raises PortError."""
-    stack = environment.metadata.namespace
-    if session.until is None or deps.store.get(ChangeRequest, stack, session.change) is None:
+    """The activity that an unrecorded session names, if it covered the session when that began. Raises PortError."""
+    stack, outage = environment.metadata.namespace, deps.leadership.outage
+    if deps.store.get(ChangeRequest, stack, session.change) is None:
         return None
     change = await deps.hub.get("ChangeRequest", stack, session.change)
-    if not isinstance(change, ChangeRequest) or why_not_covered(change, environment, namespace, session.until):
+    is_unwatched = bool(outage and session.since and outage.since <= session.since <= outage.until)
+    if not isinstance(change, ChangeRequest):
         return None
-    return None if was_opened_early(change, session) else change
+    return change if covered_opening(change, environment, namespace, session, is_unwatched=is_unwatched) else None
+
+
+async def note_end(deps: Deps, stack: str, namespace: str, session: BreakGlassSession) -> bool:
+    """Add to the opening of a closed session when it ended. Returns whether it has one. Raises PortError."""
+    for change, opening in openings_in(deps, stack, namespace):
+        if has_times_of(opening, session):
+            if session.ended_at and not (opening.ended_at or opening.closed_at):
+                await write_opening(deps, change, opening.with_fields(ended_at=session.ended_at))
+            return True
+    return False
 
 
 async def note_opening(
@@ -83,7 +94,8 @@ def _opening_of(deps: Deps, namespace: str, session: BreakGlassSession) -> Openi
     if session.until is None:
         return None
     since = session.since or min(deps.clock.now().replace(microsecond=0), session.until)
-    return Opening(namespace=namespace, opened_by=session.by[:253] or None, since=since, until=session.until)
+    by = session.by[:253] or None
+    return Opening(namespace=namespace, opened_by=by, since=since, until=session.until, ended_at=session.ended_at)
 
 
 async def seal_without_environment(
@@ -151,7 +163,12 @@ async def without_work_of_activities(
     }
     namespace = deps.store.namespace(target.namespace)
     session = namespace.break_glass if namespace is not None else None
-    closed = list(closed_sessions(namespace.guard_changed)) if namespace is not None else []
+    closed = closed_sessions(namespace.guard_changed) if namespace is not None else []
+    for each in filter(None, (*closed, session)):
+        is_recorded = any(has_times_of(opening, each) for _, opening in recorded_openings)
+        if not is_recorded and await covering_activity(deps, environment, target.namespace, each):
+            # Whose work the new differences are can only be told once this opening is recorded.
+            return [each for each in differences if continued_finding(each, recorded) in recorded]
     for change, opening in openings:
         # An ended opening still gets the differences of one last comparison, unless a later one may have made them.
         is_last = not any(each.since > opening.since for _, each in recorded_openings) and not any(

@@ -19,7 +19,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.rights import AssumedRights
-from lockflight.policy.changes.openings import has_times_of, why_not_covered
+from lockflight.policy.changes.openings import why_not_covered
 from lockflight.policy.changes.unauthorized import (
     UnauthorizedWrite,
     is_record_of,
@@ -52,8 +52,8 @@ from lockflight.workflow.targets.access.openings import (
     change_of_session,
     covering_activity,
     environment_of,
+    note_end,
     note_opening,
-    openings_in,
     seal_without_environment,
 )
 
@@ -201,8 +201,8 @@ def _has_unreadable_environment(deps: Deps, namespace: TargetNamespace) -> bool:
 async def _record_closed_sessions(deps: Deps, namespace: TargetNamespace) -> None:
     """Record the openings of the guard that were closed again before the operator saw them."""
     stack, environment = namespace.labels.get(STACK_LABEL, ""), environment_of(deps, namespace)
-    for session in closed_sessions(namespace.guard_changed):
-        if any(has_times_of(opening, session) for _, opening in openings_in(deps, stack, namespace.name)):
+    for session in closed_sessions(namespace.guard_changed, namespace.noted_at):
+        if await note_end(deps, stack, namespace.name, session):
             continue
         if environment is not None:
             await _record_session(deps, environment, replace(namespace, break_glass=session), session)
@@ -260,6 +260,7 @@ async def reconcile_break_glass(deps: Deps, name: str) -> datetime | None:
         return session.until
     await deps.target.end_break_glass(name)
     _report_end(deps, namespace, activity)
+    await note_end(deps, namespace.labels.get(STACK_LABEL, ""), name, replace(session, ended_at=deps.clock.now()))
     return None
 
 
@@ -272,6 +273,8 @@ async def end_unrecorded_access(deps: Deps, name: str) -> None:
     if namespace is None or (session := namespace.break_glass) is None:
         return
     change = change_of_session(deps, namespace.labels.get(STACK_LABEL, ""), namespace)
+    if change is None and not session.is_expired(deps.clock.now()) and (environment := environment_of(deps, namespace)):
+        change = await covering_activity(deps, environment, name, session)
     if _is_over(deps, namespace, session, change) and await deps.target.end_unrecorded_break_glass(name, session.until):
         _report_end(deps, namespace, change)
 

@@ -60,7 +60,8 @@ def activity(*applications, name="repair", authorized=True, **given):
     made = builders.change(
         name, releaseRef=None, activity={k: v for k, v in work.items() if v}, **{"schedule": schedule, **given}
     )
-    return edited(made, conditions=[condition("Authorized", authorized, "Checked", "", generation=1, now=NOW)])
+    checked = condition("Authorized", authorized, "Checked", "", generation=1, now=schedule["start"])
+    return edited(made, conditions=[checked])
 
 
 def record(*findings, name=RECORD, application="api", phase="Review", **status):
