@@ -8,6 +8,8 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.course import course_of
 from lockflight.policy.changes.temporary_access import refused_subjects
 from lockflight.policy.targets.access.rbac import RbacSubject
 from lockflight.ports.errors import UnreachableError
@@ -264,6 +266,9 @@ async def test_an_end_that_cannot_be_recorded_is_on_time_and_recorded_later(fake
 
     fake.cluster.refused.clear()
     await fake.restart()
+    account = account_of(ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg-77")))
+    course = course_of(account, (), (each.spec for each in fake.records(AuditAction.ACCESS_ENDED)))
+    assert f"{course[-1].seen.at:%H:%M}" == "11:00"
     ended = [(each.spec.subject.name, each.spec.facts["subjects"]) for each in fake.records(AuditAction.ACCESS_ENDED)]
     assert (bindings(fake), ended) == (viewers, [(name, ["Group firefighters"]) for name in ("chg-77", "chg-78")])
 

@@ -190,7 +190,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
             return ": ".join(filter(None, (f"{event.namespace} from {event.since} until {event.until}", event.reason)))
         case events.GuardChanged():
             written = dict.fromkeys(each.object for each in event.writes)
-            closed = f"closed {event.ended_at}" if event.ended_at else "found closed"
+            closed = f"closed {event.ended_at:%Y-%m-%dT%H:%M:%SZ}" if event.ended_at else "found closed"
             return f"{event.namespace}, {closed}: {', '.join(written) or 'no write was found'}"
         case events.TookEffect():
             return f"version {event.generation} replaces version {event.replaces}"

@@ -15,7 +15,7 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import RoleCount, listed
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.governance import Governance
+from lockflight.api.governance import Governance, RequiredApprovals
 from lockflight.api.in_force import as_approved
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
@@ -222,5 +222,5 @@ def baseline_rule_approvals(baseline: Environment | None) -> tuple[tuple[RoleCou
     return _approvals(baseline.spec.governance), _approvals(baseline.status.governance)
 
 
-def _approvals(rule: Governance | None) -> tuple[RoleCount, ...]:
+def _approvals(rule: Governance | RequiredApprovals | None) -> tuple[RoleCount, ...]:
     return rule.approvals if rule else ()

@@ -64,6 +64,8 @@ class Event(Facts):
     """Who may have made an edit, if the stamps allow several people."""
     not_before: Time | None = None
     """If what a person did was seen after an outage of the operator: when that began."""
+    ended_at: Time | None = None
+    """When access or an opening of the guard ended, which may be long before it could be recorded."""
     damaged: tuple[str, ...] = ()
     """Never stored: the facts that ``readable_part`` has left out, or has made up."""
 
@@ -437,7 +439,6 @@ class GuardChanged(Event):
 
     since: str = ""
     until: str = ""
-    ended_at: str = ""
     reason: str | None = None
     writes: tuple[Operated, ...] = ()
 

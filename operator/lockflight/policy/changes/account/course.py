@@ -95,7 +95,8 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
 
 def seen_in(record: AuditRecordSpec) -> Seen:
     """Return when the operator saw the event that an audit record describes."""
-    return Seen(record.instant, Event.of(record).not_before)
+    event = Event.of(record)
+    return Seen(event.ended_at or record.instant, event.not_before)
 
 
 def _seen(at: datetime | None) -> Seen | None:

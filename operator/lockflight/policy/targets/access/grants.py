@@ -27,6 +27,8 @@ CHANGE_ANNOTATION: Final = f"{GROUP}/change"
 """On a temporary RoleBinding: the emergency change that grants the access."""
 _ENDED_FOR_ANNOTATION: Final = f"{GROUP}/access-ended-for"
 """On a temporary RoleBinding without subjects: those that it had, one on each line, until its end is recorded."""
+ENDED_AT_ANNOTATION: Final = f"{GROUP}/access-ended-at"
+"""On the same: when it lost them."""
 _MAX_CHANGE_NAME_LENGTH: Final = 200
 
 
@@ -163,10 +165,11 @@ def role_binding(grant: Grant, namespace: str, stack: str, environment: str) -> 
     }
 
 
-def emptied_binding(binding: Mapping[str, Any], namespace: str) -> dict[str, Any]:
+def emptied_binding(binding: Mapping[str, Any], namespace: str, now: datetime) -> dict[str, Any]:
     """Return a temporary binding that grants nothing anymore, but still has what the record of its end needs."""
     meta = binding["metadata"]
     notes = {**meta["annotations"], _ENDED_FOR_ANNOTATION: "\n".join(last_subjects(binding))}
+    notes[ENDED_AT_ANNOTATION] = until_text(now)
     return {
         "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding",

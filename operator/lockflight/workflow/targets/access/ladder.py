@@ -29,7 +29,14 @@ from lockflight.policy.changes.temporary_access import active_grants, grants_acc
 from lockflight.policy.changes.temporary_access import next_access_change as temporary_access_next_access_change
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.targets.access.grants import CHANGE_ANNOTATION, Grant, emptied_binding, last_subjects, until_text
+from lockflight.policy.targets.access.grants import (
+    CHANGE_ANNOTATION,
+    ENDED_AT_ANNOTATION,
+    Grant,
+    emptied_binding,
+    last_subjects,
+    until_text,
+)
 from lockflight.policy.targets.access.ladder import (
     HIGHEST_LEVEL,
     Ladder,
@@ -129,7 +136,7 @@ async def end_access(
             await record_access_ended(deps, stack, environment, namespace, binding)
     except PortError:
         for binding in (each for each in granting if CHANGE_ANNOTATION in (each["metadata"].get("annotations") or {})):
-            await deps.target.apply_role_binding(emptied_binding(binding, namespace))
+            await deps.target.apply_role_binding(emptied_binding(binding, namespace, deps.clock.now()))
         raise
     for binding in (each for each in bindings if each not in granting):
         await deps.target.delete_role_binding(namespace, binding["metadata"]["name"])
@@ -150,6 +157,8 @@ async def record_access_ended(
     until = notes.get(ACCESS_UNTIL_ANNOTATION, "")
     subjects = last_subjects(binding)
     facts = Access(environment=environment, namespace=namespace, change=name, subjects=subjects, until=until).dump()
+    if ENDED_AT_ANNOTATION in notes and not binding.get("subjects"):
+        facts |= Access(ended_at=notes[ENDED_AT_ANNOTATION]).dump()
     subject, key = audit_subject(changed_object), f"{namespace}/{meta.get('name')}/{until}"
     while await deps.audit.sealed(stack, subject.uid, AuditAction.ACCESS_GRANTED, key + _RESUMED):
         key += _RESUMED
