@@ -11,7 +11,12 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.history.helm import target_history, version_of
-from lockflight.policy.history.running_revisions import newest_of_each, running_revisions, settled_revision
+from lockflight.policy.history.running_revisions import (
+    newest_of_each,
+    running_revision,
+    running_revisions,
+    settled_revision,
+)
 from lockflight.policy.history.way_back import deployments_under_change, way_back
 from lockflight.policy.plans.model import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.promotions.gate_input import ApplicationReleases, PartialInput
@@ -123,7 +128,7 @@ def removal_plan(  # noqa: PLR0913
     is_newest = any(known.is_build(release, row.release_digest, row.version) for row in rows)
     is_running = any(known.has_deployed(release, each) for each in running_revisions(revisions))
     if not (is_newest or is_running or in_other_cluster):
-        deployed = sorted({row.release or row.version or row.helm_release for row in rows})
+        deployed = sorted({row.release or row.version or row.helm_release for row in (r.running or r for r in rows)})
         message = (
             f"{release.metadata.name} is not deployed in {namespace}: the deployed release is {' or '.join(deployed)}"
         )
@@ -151,22 +156,21 @@ def removable_helm_releases(
 ) -> tuple[RemovedHelmRelease, ...]:
     """The installed Helm releases that Lockflight deployed, each with its newest revision."""
     known, own = ApplicationReleases.of(releases), {r.helm_release for r in revisions if r.promotion_uid}
-    removable: list[RemovedHelmRelease] = []
-    for name, latest in newest_of_each(revisions).items():
-        if name not in own or latest.status is HelmStatus.UNINSTALLED:
-            continue
-        release = known.behind(latest)
-        removable.append(
-            RemovedHelmRelease(
-                helm_release=name,
-                revision=latest.revision,
-                release=release.metadata.name if release is not None else "",
-                version=version_of(latest),
-                release_digest=latest.release_digest,
-                plan=latest.plan,
-            )
+
+    def removed(revision: Revision) -> RemovedHelmRelease:
+        release, running = known.behind(revision), running_revision(revisions, revision.helm_release)
+        return RemovedHelmRelease(
+            helm_release=revision.helm_release,
+            revision=revision.revision,
+            release=release.metadata.name if release is not None else "",
+            version=version_of(revision),
+            release_digest=revision.release_digest,
+            plan=revision.plan,
+            running=removed(running) if running and running.version and running.revision < revision.revision else None,
         )
-    return tuple(removable)
+
+    newest = (each for each in newest_of_each(revisions).values() if each.helm_release in own)
+    return tuple(removed(each) for each in newest if each.status is not HelmStatus.UNINSTALLED)
 
 
 def removal_binding(row: RemovedHelmRelease) -> list[str | int]:

@@ -129,6 +129,9 @@ def compare_with_plan(
     """
     if plan.hands_over:
         running = ()
+    if plan.removes:
+        # A removal names one release, but brings no version.
+        before = after = before or after
     old, new = {p.name: p for p in running}, parts_to_apply(running, plan)
     charts: list[VersionChange] = []
     replaced = [] if plan.removes else list(takeovers)

@@ -276,6 +276,12 @@ class RemovedHelmRelease:
     plan: str = ""
     is_gone: bool = False
     """Only the status of the environment still has it."""
+    running: RemovedHelmRelease | None = None
+    """The earlier revision that runs, if this one has failed."""
+
+    def __str__(self) -> str:
+        own = f"revision {self.revision} of {self.release or self.version}"
+        return f"{self.running}, with whatever the failed {own} has left" if self.running else own
 
 
 DIGEST_VERSION: Final = 2

@@ -603,7 +603,7 @@ def _removal_summary(plan: Plan, options: RemovalOptions) -> Iterator[str]:
     if options == UNINSTALL:
         yield "ends all that waits for the application here, also emergencies and rollbacks"
     outcome = "keeps running" if plan.hands_over else "gone" if plan.is_gone else "removed"
-    yield from (f"{r.helm_release}: {outcome}, revision {r.revision} of {r.release or r.version}" for r in plan.removes)
+    yield from (f"{each.helm_release}: {outcome}, {each}" for each in plan.removes)
 
 
 def _summary(
