@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_left_by_a_failure import say
 from tests.workflow.promotions.test_removing import TWO, removal
 from tests.workflow.releases.test_requires import NEEDS, brought, ledger, stack
 from tests.workflow.targets.test_drift import DETECT, drift, look
-from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
 
 LEDGER, MINUTE = "ledger-integration", timedelta(minutes=1)
@@ -46,13 +46,6 @@ async def fail_removal(world: FakeWorld) -> None:
 async def uninstall_a_component(world: FakeWorld) -> None:
     await world.helm.uninstall(LEDGER, "ledger-web", MINUTE)
     await look(world)
-
-
-async def say(world: FakeWorld, line: str) -> str:
-    result = await run_as(world, "jo", line.split(), world.stack)
-    assert result.exit_code == 0, result.output
-    await world.settle()
-    return " ".join(result.output.split())
 
 
 @pytest.mark.parametrize("damage", [abort_removal, uninstall_a_component])
