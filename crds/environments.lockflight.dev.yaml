@@ -3512,6 +3512,11 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    changedAt:
+                      description: 'In state Mixed or PartlyRemoved: when the Promotion started that has left it so.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     components:
                       description: 'In state Mixed or PartlyRemoved, after a failure: what runs of each component. The
                         other fields then describe the last complete deployment.'
@@ -3531,8 +3536,8 @@ spec:
                             maxLength: 253
                             type: string
                           liveVersions:
-                            description: The versions of its live objects, if a later action stopped halfway and left
-                              another one.
+                            description: The versions of its live objects, if a later action stopped halfway and changed
+                              them.
                             items:
                               maxLength: 253
                               type: string
@@ -3555,7 +3560,7 @@ spec:
                             maxLength: 253
                             type: string
                           revision:
-                            description: The deployed revision.
+                            description: The deployed revision. 0 if Helm has never completed one.
                             format: int64
                             type: integer
                           verified:
@@ -4034,6 +4039,11 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    changedAt:
+                      description: 'In state Mixed or PartlyRemoved: when the Promotion started that has left it so.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     components:
                       description: 'In state Mixed or PartlyRemoved, after a failure: what runs of each component. The
                         other fields then describe the last complete deployment.'
@@ -4053,8 +4063,8 @@ spec:
                             maxLength: 253
                             type: string
                           liveVersions:
-                            description: The versions of its live objects, if a later action stopped halfway and left
-                              another one.
+                            description: The versions of its live objects, if a later action stopped halfway and changed
+                              them.
                             items:
                               maxLength: 253
                               type: string
@@ -4077,7 +4087,7 @@ spec:
                             maxLength: 253
                             type: string
                           revision:
-                            description: The deployed revision.
+                            description: The deployed revision. 0 if Helm has never completed one.
                             format: int64
                             type: integer
                           verified:

@@ -1717,8 +1717,7 @@ spec:
                       maxLength: 253
                       type: string
                     liveVersions:
-                      description: The versions of its live objects, if a later action stopped halfway and left another
-                        one.
+                      description: The versions of its live objects, if a later action stopped halfway and changed them.
                       items:
                         maxLength: 253
                         type: string
@@ -1741,7 +1740,7 @@ spec:
                       maxLength: 253
                       type: string
                     revision:
-                      description: The deployed revision.
+                      description: The deployed revision. 0 if Helm has never completed one.
                       format: int64
                       type: integer
                     verified:

@@ -759,6 +759,9 @@ class TargetStatus(Schema):
         description="In state Mixed or PartlyRemoved, after a failure: what runs of each component. The other fields "
         "then describe the last complete deployment.",
     )
+    changed_at: Time | None = Field(
+        None, description="In state Mixed or PartlyRemoved: when the Promotion started that has left it so."
+    )
     adopted: bool | None = Field(None, description="true: the release was adopted as it ran, and not tested.")
 
     @property
@@ -796,6 +799,11 @@ class TargetStatus(Schema):
     def is_verified(self) -> bool:
         """Whether one release runs, whole, and was verified."""
         return self.verified_at is not None and self.components is None
+
+    @property
+    def is_failed_installation(self) -> bool:
+        """Whether Helm has begun to install it there, and has never completed a component."""
+        return self.components is not None and not any(each.revision for each in self.components)
 
     def runs(self, application: str, version: str) -> bool:
         """Whether anything of that version runs, even if Helm has failed after it applied only some objects."""

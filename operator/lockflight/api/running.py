@@ -13,7 +13,7 @@ class RunningComponent(Schema):
     """The deployed revision of one Helm release."""
 
     helm_release: ObjectName = Field(description="Name of the Helm release.")
-    revision: int = Field(description="The deployed revision.")
+    revision: int = Field(description="The deployed revision. 0 if Helm has never completed one.")
     release: ObjectName | None = Field(None, description="The Release that it belongs to. Absent if that was deleted.")
     version: ObjectName = Field(description="Version of that Release.")
     digest: Digest | None = Field(None, description="Digest of that Release. Absent if it was deleted.")
@@ -25,7 +25,7 @@ class RunningComponent(Schema):
     adopted: bool | None = Field(None, description="true: the Release was adopted as it ran, and not tested.")
     live_versions: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_RUNNING)] | None = Field(
         None,
-        description="The versions of its live objects, if a later action stopped halfway and left another one.",
+        description="The versions of its live objects, if a later action stopped halfway and changed them.",
     )
 
 

@@ -5,6 +5,7 @@ import pytest
 from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.fleet import small_fleet
 from tests.workflow.history.test_migrations import emergency
+from tests.workflow.plans.test_secret_values import FROM_SECRET, secret
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_left_by_a_failure import (
     APP,
@@ -180,3 +181,60 @@ async def test_the_rollback_of_a_train_can_be_ordered_again(tmp_path) -> None:
     await fleet.run("jo", "train rollback --reason Broken web")
     await fleet.advance(minutes=1)
     assert "web-1.0.0" in fleet.cluster.raw("Environment", "shop", "production")["status"]["running"]
+
+
+async def test_a_component_that_the_failed_release_drops_is_still_listed(fake: FakeWorld) -> None:
+    await two_components(fake)
+    fake.helm.fail("payments-api", at="hook")
+    await deploy(fake, "1.1.0", ("app", "api"), "Manual")
+    assert "mixed [payments-app 1.1.0, payments-web 1.0.0]" in await say(fake, "board")
+
+
+async def fail_to_apply_values(world: FakeWorld) -> None:
+    await world.change("values", "payments-1.0.0", "Manual")
+    await world.promote("payments-1.0.0", "production", name="values", changeRequestRef={"name": "values"})
+    await world.settle()
+    await world.approve("values")
+    await world.advance(minutes=1)
+    assert (await world.status("Environment", "production"))["running"] == "payments 1.0.0 (Mixed)"
+
+
+async def test_a_half_applied_password_is_mixed(fake: FakeWorld) -> None:
+    secret(fake)
+    await fake.environment("production", PRODUCTION | FROM_SECRET)
+    await deploy(fake, "1.0.0", BOTH, "Uninstall")
+    secret(fake, db={"password": "hunter3-TOP-SECRET"})
+    fake.helm.fail("payments-web", at="hook")
+    await fail_to_apply_values(fake)
+
+
+@pytest.mark.parametrize("is_within", [False, True], ids=["between components", "within a component"])
+async def test_half_applied_values_are_mixed_until_they_are_rolled_back(fake: FakeWorld, is_within: bool) -> None:
+    await two_components(fake)
+    await fake.edit("Environment", "production", values={"replicaCount": 2})
+    if is_within:
+        fake.helm.mutate = lambda obj: scaled(2)(obj) if obj["metadata"]["name"] == APP else obj
+    fake.helm.fail(APP if is_within else "payments-web", at="wait" if is_within else "hook")
+    await fail_to_apply_values(fake)
+    assert f"mixed [payments-app 1.0.0 {'(incomplete)' if is_within else 'of plan'}" in await say(fake, "board")
+    fake.helm.mutate = as_it_was
+    await say(fake, ROLLBACK)
+    assert (await fake.status("Environment", "production"))["running"] == "payments-1.0.0"
+
+
+async def plan_of_removal(world: FakeWorld) -> dict:
+    await say(world, "remove payments --env production --reason Unused --assessment Small")
+    return (await world.status("ChangeRequest", "payments-1.1.0-production-remove"))["plans"][0]
+
+
+async def test_a_removal_after_a_failed_rollback_names_what_runs(fake: FakeWorld) -> None:
+    await half_rolled_back(fake)
+    assert (await plan_of_removal(fake))["summary"].endswith(
+        "payments-web: removed, revision 2 of payments-1.1.0, "
+        "with whatever the failed revision 3 of payments-1.0.0 has left"
+    )
+
+
+async def test_a_removal_from_clusters_that_differ_is_no_change_of_version(fake: FakeWorld) -> None:
+    await left_in_the_first_cluster(fake)
+    assert not [each for each in (await plan_of_removal(fake))["riskReasons"] if "version" in each]

@@ -47,8 +47,24 @@ async def half_renamed(world: FakeWorld) -> None:
     assert versions_in(world, TARGET) == {"app": "1.1.0", "web": "1.0.0"}
 
 
-async def test_a_removal_that_stops_in_a_mixed_target_names_what_is_left_and_can_be_repeated(fake: FakeWorld) -> None:
+@played_once
+async def failed_in_the_new_place(world: FakeWorld) -> None:
+    await first_release(world)
+    await world.create_target_namespace("production", "Production", "live")
+    await world.edit("Environment", "production", target={"namespace": NEW})
+    world.helm.fail(APP, at="wait")
+    await deploy(world, "1.1.0", ("app",), "Manual")
+    assert (await world.status("Environment", "production"))["running"] == "payments-1.0.0"
+
+
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted"])
+async def test_a_removal_that_stops_in_a_mixed_target_names_what_is_left_and_can_be_repeated(
+    fake: FakeWorld, is_deleted: bool
+) -> None:
     await mixed_and_half_removed(fake)
+    if is_deleted:
+        await fake.delete("Promotion", "payments-1.0.0-production-remove")
+        await fake.settle()
     assert (await fake.status("Environment", "production"))["running"] == "payments 1.1.0 (Mixed)"
     assert "1.1.0 (partly removed)" in await say(fake, "board")
     await remove(fake, "payments", "payments-1.1.0-production-remove")
@@ -92,12 +108,32 @@ async def test_a_move_is_not_undone_by_uninstalling_once_the_old_copy_is_partly_
     assert versions_in(fake, NEW) == dict.fromkeys(BOTH, "1.0.0")
 
 
+async def test_a_removal_during_a_failed_move_leaves_the_new_place_listed_and_removable(fake: FakeWorld) -> None:
+    await failed_in_the_new_place(fake)
+    await remove(fake, "payments", "payments-1.0.0-production-remove")
+    assert (await fake.status("Environment", "production"))["running"] == "payments 1.1.0 (Mixed)"
+    await remove(fake, "payments", "payments-1.1.0-production-remove")
+    assert not fake.helm.history(TARGET, APP)
+    assert not fake.helm.history(NEW, APP)
+    assert not (await fake.status("Environment", "production")).get("running")
+
+
+async def test_a_failed_move_that_is_called_off_leaves_a_copy_that_can_be_removed(fake: FakeWorld) -> None:
+    await failed_in_the_new_place(fake)
+    await fake.edit("Environment", "production", target={"namespace": TARGET})
+    await fake.settle()
+    await remove(fake, f"payments --left-in {NEW}", "payments-1.1.0-production-remove")
+    assert not fake.helm.history(NEW, APP)
+    assert (await fake.status("Environment", "production"))["running"] == "payments-1.0.0"
+
+
 async def test_what_a_failed_rename_has_taken_over_can_be_removed(fake: FakeWorld) -> None:
     await half_renamed(fake)
     refusal = await run_as(fake, "jo", ROLLBACK.replace("payments", "shop").split(), fake.stack)
     assert "remove shop --env production" in " ".join(refusal.output.split())
     await remove(fake, "shop", "shop-1.1.0-production-remove")
     assert versions_in(fake, TARGET) == {}
+    assert not any("keptRunning" in each for each in (await fake.status("Environment", "production"))["removedTargets"])
 
 
 async def test_a_failed_rename_can_be_handed_back_to_the_old_name(fake: FakeWorld) -> None:

@@ -3848,6 +3848,12 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    changedAt:
+                      description: 'In state Mixed or PartlyRemoved: when the Promotion
+                        started that has left it so.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     components:
                       description: 'In state Mixed or PartlyRemoved, after a failure:
                         what runs of each component. The other fields then describe
@@ -3871,7 +3877,7 @@ spec:
                             type: string
                           liveVersions:
                             description: The versions of its live objects, if a later
-                              action stopped halfway and left another one.
+                              action stopped halfway and changed them.
                             items:
                               maxLength: 253
                               type: string
@@ -3896,7 +3902,8 @@ spec:
                             maxLength: 253
                             type: string
                           revision:
-                            description: The deployed revision.
+                            description: The deployed revision. 0 if Helm has never
+                              completed one.
                             format: int64
                             type: integer
                           verified:
@@ -4398,6 +4405,12 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    changedAt:
+                      description: 'In state Mixed or PartlyRemoved: when the Promotion
+                        started that has left it so.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     components:
                       description: 'In state Mixed or PartlyRemoved, after a failure:
                         what runs of each component. The other fields then describe
@@ -4421,7 +4434,7 @@ spec:
                             type: string
                           liveVersions:
                             description: The versions of its live objects, if a later
-                              action stopped halfway and left another one.
+                              action stopped halfway and changed them.
                             items:
                               maxLength: 253
                               type: string
@@ -4446,7 +4459,8 @@ spec:
                             maxLength: 253
                             type: string
                           revision:
-                            description: The deployed revision.
+                            description: The deployed revision. 0 if Helm has never
+                              completed one.
                             format: int64
                             type: integer
                           verified:

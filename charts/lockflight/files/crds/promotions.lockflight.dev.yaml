@@ -1863,7 +1863,7 @@ spec:
                       type: string
                     liveVersions:
                       description: The versions of its live objects, if a later action
-                        stopped halfway and left another one.
+                        stopped halfway and changed them.
                       items:
                         maxLength: 253
                         type: string
@@ -1888,7 +1888,8 @@ spec:
                       maxLength: 253
                       type: string
                     revision:
-                      description: The deployed revision.
+                      description: The deployed revision. 0 if Helm has never completed
+                        one.
                       format: int64
                       type: integer
                     verified:

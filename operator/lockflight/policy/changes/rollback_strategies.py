@@ -197,7 +197,7 @@ def is_target_empty(release: Release, environment: Environment) -> bool:
     if environment.is_unknown(application):
         return False
     place = environment.target_namespace(application)
-    rows = [row for row in environment.installed if row.namespace == place]
+    rows = [row for row in environment.installed if row.namespace == place and not row.is_failed_installation]
     kept = (each for handover in environment.handovers_in(place) for each in handover.kept_running or ())
     existing = {each.helm_release for each in (*kept, *(each for row in rows for each in row.revisions))}
     is_taken = not existing.isdisjoint(release.spec.helm_releases(environment.metadata.name))

@@ -13,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.api.running import RunningComponent
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
+from lockflight.policy.history.way_back import changed_setting
 from lockflight.policy.plans.model import short_digest
 from lockflight.policy.promotions.progress import PARTLY_REMOVED
 
@@ -48,6 +49,9 @@ class _Fold:
             deployments = [each for each in deployments if each.started_at > stored.deployed_at]
         if deployer is not None and _was_backed_out(deployer):
             row = None
+        if row is not None and row.changed_at is not None:
+            # Only the row may still know what a later failure has done to their work.
+            deployments = [each for each in deployments if each.started_at >= row.changed_at]
         for each in deployments:
             row = _after_removal(row, each) if each.action is Action.REMOVE else self._after(row, each)
         numbers = {each.helm_release: each.revision for each in stored.revisions} if stored else {}
@@ -62,8 +66,11 @@ class _Fold:
                 row = self._row_of(deployment) or row
         if deployment.finished_at is None or (row is not None and row.deployed_at > deployment.finished_at):
             return row
+        is_first = row is None or row.is_failed_installation
         if deployment.left:
-            return self._after_failure(row, deployment)
+            return self._after_failure(None if is_first else row, deployment)
+        if is_first and (begun := _begun_components(deployment)):
+            return _mixed(None, deployment._replace(left=begun))
         has_uninstalled = deployment.remediation == "Uninstall" and deployment.phase in _REVERTED_PHASES
         # A back-out that uninstalls also removes what an earlier promotion had left unverified.
         return (
@@ -77,8 +84,10 @@ class _Fold:
         first = failed.left[0]
         deployer = self._by_uid.get(first.promotion_uid)
         is_shown = row is not None and _belongs_to(row, first)
-        is_incomplete = deployer is not None and deployer.deployed_at is None and not is_shown
-        if is_mixed(failed.left) or any(each.live_versions for each in failed.left) or is_incomplete:
+        # A rollback keeps the labels of what it restores, so one that has succeeded may leave several plans, too.
+        is_in_doubt = failed.rolls_back or (row is not None and row.components is not None)
+        has_several_plans = is_in_doubt and len({each.plan for each in failed.left}) > 1
+        if is_mixed(failed.left) or has_several_plans or any(self._is_half_applied(row, each) for each in failed.left):
             return _mixed(row, failed)
         if (
             row is not None
@@ -88,7 +97,7 @@ class _Fold:
         ):
             return row
         if row is not None and is_shown and row.state == PARTLY_REMOVED and not self._is_whole(row, failed):
-            return row.with_fields(components=None)
+            return row.with_fields(components=None, changed_at=failed.started_at)
         returned = self._row_of(deployer) if deployer else None
         if returned is not None and returned.application != failed.application:
             # What is left ran under its former name.
@@ -99,6 +108,18 @@ class _Fold:
             return row if is_shown else _mixed(row, failed)
         # With the time of the failure, the row stays right even if the failed promotion is deleted before earlier ones.
         return returned.with_fields(deployed_at=failed.finished_at)
+
+    def _is_half_applied(self, row: TargetStatus | None, component: RunningComponent) -> bool:
+        """Whether a deployment that has stopped halfway has given it another release or other values than the row's."""
+        deployer = self._by_uid.get(component.promotion_uid)
+        if component.live_versions or deployer is None or deployer.deployed_at is not None:
+            return bool(component.live_versions)
+        if row is None or not _is_as_shown(row, component):
+            return True
+        # The digest of a plan does not cover the values from Secrets.
+        peers = (each.promotion for each in self._by_uid.values() if each.promotion)
+        own = (each for each in peers if each.application == deployer.application)
+        return changed_setting(deployer.promotion, own) is not None
 
     def _is_whole(self, row: TargetStatus, failed: Deployment) -> bool:
         """Whether the failed deployment has left each component of the row's release."""
@@ -141,6 +162,35 @@ def _belongs_to(row: TargetStatus, component: RunningComponent) -> bool:
     return (row.version, short_digest(row.digest)) == (component.version, component.release_digest)
 
 
+def _is_as_shown(row: TargetStatus, component: RunningComponent) -> bool:
+    """Whether the component has the row's release and, unless it was verified, its values."""
+    has_its_values = component.verified or component.plan == short_digest(row.plan_digest)
+    return _belongs_to(row, component) and has_its_values and not component.live_versions
+
+
+def _begun_components(failed: Deployment) -> tuple[RunningComponent, ...]:
+    """What a first installation has begun, and has not taken back. Helm counts none of it as deployed."""
+    status = failed.promotion.status if failed.promotion else None
+    if status is None or status.plan is None or not (failed.has_left_changes and failed.version and failed.digest):
+        return ()
+    return tuple(
+        RunningComponent(
+            helm_release=each.helm_release,
+            revision=0,
+            release=failed.release,
+            version=failed.version,
+            digest=failed.digest,
+            release_digest=short_digest(failed.digest),
+            plan=short_digest(status.plan.digest),
+            promotion_uid=failed.uid,
+            verified=False,
+            live_versions=(failed.version,),
+        )
+        for each in status.components
+        if each.state in ("Failed", "Aborted")
+    )
+
+
 def _was_backed_out(deployment: Deployment) -> bool:
     """Whether the deployment was taken back. After an abort, it may have been left in place instead."""
     stays = deployment.phase is Phase.ABORTED and deployment.remediation in (None, "Hold")
@@ -150,7 +200,7 @@ def _was_backed_out(deployment: Deployment) -> bool:
 def _mixed(row: TargetStatus | None, failed: Deployment) -> TargetStatus | None:
     """The row with what runs of each component, also if no deployment there was ever complete."""
     row = row or next(filter(None, (_as_found(each, failed) for each in failed.left)), None)
-    return row and row.with_fields(state=_MIXED, components=failed.left)
+    return row and row.with_fields(state=_MIXED, components=failed.left, changed_at=failed.started_at)
 
 
 def _as_found(running: RunningComponent, failed: Deployment) -> TargetStatus | None:
@@ -186,8 +236,15 @@ def _after_removal(row: TargetStatus | None, removal: Deployment) -> TargetStatu
         return row
     removed = {each.helm_release for each in promotion.status.components if each.state == "Removed"}
     left = tuple(each for each in row.components or () if each.helm_release not in removed)
-    has_other = any(each.live_versions or not _belongs_to(row, each) for each in left)
-    return row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=left if has_other else None)
+    if row.is_failed_installation and not left:
+        return None
+    return row.with_fields(
+        verified_at=None,
+        state=PARTLY_REMOVED,
+        components=None if all(_is_as_shown(row, each) for each in left) else left,
+        # Until it has ended, it may turn out to have deleted nothing.
+        changed_at=removal.started_at if removal.finished_at else row.changed_at,
+    )
 
 
 def _outlasts_its_removal(row: TargetStatus, deployments: Iterable[Deployment]) -> bool:

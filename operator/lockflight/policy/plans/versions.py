@@ -35,9 +35,9 @@ def describe_versions(
     return "; ".join((*(parts or [" or ".join(names)]), *ending))
 
 
-def live_versions(
-    versions: Sequence[tuple[str, Sequence[Manifest]]], live: Mapping[Ref, Manifest], target: str
-) -> tuple[str, ...]:
+def live_versions[V](
+    versions: Sequence[tuple[V, Sequence[Manifest]]], live: Mapping[Ref, Manifest], target: str
+) -> tuple[V, ...]:
     """The versions that live objects have, first those of workloads. Objects that fit all alike do not count."""
     names = {version for version, _ in versions}
     return tuple(
@@ -45,10 +45,10 @@ def live_versions(
     )
 
 
-def _closest_versions(
-    versions: Sequence[tuple[str, Sequence[Manifest]]], live: Mapping[Ref, Manifest], target: str
-) -> Mapping[Ref, Sequence[str]]:
-    manifests: dict[Ref, list[tuple[str, Manifest]]] = defaultdict(list)
+def _closest_versions[V](
+    versions: Sequence[tuple[V, Sequence[Manifest]]], live: Mapping[Ref, Manifest], target: str
+) -> Mapping[Ref, Sequence[V]]:
+    manifests: dict[Ref, list[tuple[V, Manifest]]] = defaultdict(list)
     for version, objects in versions:
         for obj in objects:
             if not is_temporary(obj) and (ref := ref_of(obj, target)) in live:

@@ -92,8 +92,11 @@ def describe_versions(covers: Coverage) -> str:
 
 
 def describe_components(components: Sequence[RunningComponent]) -> str:
-    """The version of each component."""
-    return ", ".join(f"{each.helm_release} {_version_of(each)}" for each in components)
+    """The version of each component, with its plan if only their values tell them apart."""
+    names_plans = len({each.version for each in components}) == 1 < len({each.plan for each in components})
+    return ", ".join(
+        f"{each.helm_release} {_version_of(each)}" + f" of plan {each.plan[:12]}" * names_plans for each in components
+    )
 
 
 def _version_of(component: RunningComponent) -> str:

@@ -28,7 +28,7 @@ from lockflight.policy.plans.comparison import compare_objects, parts_to_apply
 from lockflight.policy.plans.model import Plan, PlanProblem, Revision, short_digest
 from lockflight.policy.promotions.analysis.watch import is_watching
 from lockflight.policy.promotions.gate_input import PartialInput, TargetPromotions, with_observed
-from lockflight.policy.promotions.progress import DONE_WAVE_STATES, clusters_with_release, start_order
+from lockflight.policy.promotions.progress import DONE_WAVE_STATES, clusters_with_release, execution_start, start_order
 from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 
@@ -170,7 +170,11 @@ def targets_and_copies(
     for selected in environment.by_cluster():
         here = sorted(
             filter(selected.concerns, rows),
-            key=lambda row: (arrived_at[row.promotion_uid], not environment.has_moved(row)),
+            key=lambda row: (
+                not row.is_failed_installation,
+                arrived_at[row.promotion_uid],
+                not environment.has_moved(row),
+            ),
         )
         for application, row in sorted({row.application: row for row in here}.items()):
             removal = removals.get((application, selected.target_namespace(application)))
@@ -185,7 +189,10 @@ def targets_and_copies(
 def _installed(
     environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release], statuses: _Statuses
 ) -> list[TargetStatus]:
-    """One row for each application and namespace."""
+    """One row for each application and namespace.
+
+    A failed installation is only listed in a move, where a removal would otherwise find nothing but the old copy.
+    """
     existing = {promotion.metadata.uid for promotion in promotions}
     # Without the promotion that removed an application, the one that deployed it would look like the last.
     removed_at = {
@@ -194,12 +201,15 @@ def _installed(
         if each.promotion_uid not in existing
     }
     shown, into = grouped(environment.installed, lambda row: row.namespace), _by_address(promotions)
-    return [
+    rows = [
         row
         for address in sorted({*shown, *into})
         for row in statuses(address, shown[address], into.get(address, ()), releases)
         if row.deployed_at > removed_at.get((row.application, row.namespace), LONG_AGO)
     ]
+    moving = {row.application for row in environment.installed if row.is_failed_installation}
+    moving |= {row.application for row in rows if not row.is_failed_installation and environment.has_moved(row)}
+    return [row for row in rows if not row.is_failed_installation or row.application in moving]
 
 
 def removed_targets(
@@ -213,15 +223,21 @@ def removed_targets(
         return ()
     deployed = {each.application for each in promotions if each.spec.action is not Action.REMOVE}
     deployed |= {row.application for row in rows if environment.has_moved(row)}
-    current = (_without_renamed(each, rows) if each.kept_running else each for each in removals.values())
+    current = (_without_taken(each, rows, promotions) if each.kept_running else each for each in removals.values())
     needed = (each for each in current if each.kept_running or each.application in deployed)
     return tuple(sorted(needed, key=lambda each: each.removed_at))
 
 
-def _without_renamed(handover: RemovedTarget, running: Iterable[TargetStatus]) -> RemovedTarget:
-    """The handover without the Helm releases that were verified under another name since."""
+def _without_taken(
+    handover: RemovedTarget, running: Iterable[TargetStatus], promotions: Iterable[Promotion]
+) -> RemovedTarget:
+    """The handover without the Helm releases that were verified or uninstalled under another name since."""
     later = (row for row in running if row.namespace == handover.namespace and row.deployed_at >= handover.removed_at)
     taken = {each.helm_release for row in later if row.verified_at for each in row.revisions}
+    removals = (each for each in promotions if each.spec.action is Action.REMOVE)
+    for removal in promotions_at(handover.namespace, removals):
+        if execution_start(removal) >= handover.removed_at:
+            taken |= {each.helm_release for each in removal.status.components if each.state == "Removed"}
     kept = tuple(each for each in handover.kept_running or () if each.helm_release not in taken)
     return handover.with_fields(kept_running=kept or None, writers=handover.writers if kept else None)
 
@@ -355,7 +371,7 @@ def recorded_deployment(
     application = release.spec.application
     rows = target_statuses(environment.targets, promotions, releases)
     row = next((row for row in rows if row.application == application), None)
-    if row is None or row.digest != release.status.digest:
+    if row is None or row.is_failed_installation or row.digest != release.status.digest:
         return None
     promotion = TargetPromotions.of(promotions).by_uid.get(row.promotion_uid)
     waves = promotion.status.waves if promotion is not None else ()

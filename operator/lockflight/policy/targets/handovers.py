@@ -33,7 +33,8 @@ def describe_takeovers(environment: Environment, release: Release) -> Iterator[s
 
 def _has_copy_in_target(environment: Environment, application: str) -> bool:
     place = application, environment.target_namespace(application)
-    return any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
+    copies = (row for row in environment.status.left_behind or () if not row.is_failed_installation)
+    return any((row.application, row.namespace) == place for row in copies)
 
 
 def lost_fixes(environment: Environment) -> dict[str, str]:

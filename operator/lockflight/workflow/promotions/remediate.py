@@ -155,7 +155,8 @@ async def _is_namespace_deleted(run: Run) -> bool:
 
 async def _note_what_is_left(run: Run, remediation: Remediation, *, has_problems: bool) -> list[str]:
     """Put what runs now into the status. Returns what people have to know about it."""
-    left = tuple([await with_live_versions(run, each) for each in await _read_what_is_left(run)])
+    is_whole = run.status.deployed_at is not None if remediation == "Hold" else not has_problems
+    left = tuple([await with_live_versions(run, each) for each in await _read_what_is_left(run, is_whole=is_whole)])
     run.status = run.status.with_fields(left=left or None)
     has_failed_to_return = has_problems or run.promotion.spec.action is Action.ROLLBACK
     notes = [*await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)]
@@ -189,12 +190,12 @@ async def _settle_objects(run: Run, kept: list[str], *, is_back: bool) -> list[s
     return []
 
 
-async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
-    """What runs now, without verified components that the release no longer has."""
+async def _read_what_is_left(run: Run, *, is_whole: bool) -> tuple[RunningComponent, ...]:
+    """What runs now. Beside a release that ``is_whole``, verified components that are not planned do not count."""
     run.revisions = await run.history()
     planned = {each.helm_release for each in run.status.components}
     running = run.target_history.running(unverified={run.promotion.metadata.uid})
-    left = tuple(each for each in running if each.helm_release in planned or not each.verified)
+    left = tuple(each for each in running if each.helm_release in planned or not (each.verified and is_whole))
     environment = run.gate_input.environment if run.gate_input is not None else None
     handovers = environment.handovers_in(run.namespace) if environment is not None else ()
     kept = {each.helm_release for handover in handovers for each in handover.kept_running or ()}

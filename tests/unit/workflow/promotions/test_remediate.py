@@ -406,7 +406,7 @@ async def test_what_is_recorded_as_left(site, planned, handed_over, left):
         run.gate_input = replace(run.gate_input, environment=environment.with_fields(status=status))
     rows = tuple(each for each in run.status.components if each.helm_release in planned)
     run.status = run.status.with_fields(components=rows)
-    assert [each.helm_release for each in await module._read_what_is_left(run)] == left
+    assert [each.helm_release for each in await module._read_what_is_left(run, is_whole=True)] == left
 
 
 @pytest.mark.parametrize(

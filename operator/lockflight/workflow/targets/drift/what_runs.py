@@ -35,13 +35,18 @@ async def describe_what_runs(run: Run) -> str:
 async def with_live_versions(run: Run, component: RunningComponent) -> RunningComponent:
     """Return the component with the versions of its live objects, if they may be mixed. Raises PortError.
 
-    For example, an upgrade from 1.0 to 1.1 failed after the first of two Deployments, so both versions run.
+    For example, an upgrade from 1.0 to 1.1 failed after the first of two Deployments, so both versions run. If it only
+    brought other values, that is one version.
     """
     revisions = [each for each in run.target_history.in_place(component.helm_release) if each.version]
-    if len({each.version for each in revisions}) <= 1:
+    if len({(each.version, each.plan) for each in revisions}) <= 1:
         return component
-    found = live_versions(*await _read(run, revisions), run.namespace)
-    return component if set(found) <= {component.version} else component.with_fields(live_versions=found[:MAX_RUNNING])
+    versions, live = await _read(run, revisions)
+    plans = [((version, each.plan), objects) for each, (version, objects) in zip(revisions, versions, strict=True)]
+    found = live_versions(plans, live, run.namespace)
+    if set(found) <= {(component.version, component.plan)}:
+        return component
+    return component.with_fields(live_versions=tuple(dict.fromkeys(version for version, _ in found))[:MAX_RUNNING])
 
 
 async def _read(

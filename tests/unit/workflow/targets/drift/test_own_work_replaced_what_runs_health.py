@@ -214,7 +214,8 @@ async def test_what_runs_after_an_action_has_stopped(event, text, versions):
     scene.cluster.refused["get", "ConfigMap"] = RefusedError("hooks are not read")
     event(scene)
     assert text in await describe_what_runs(halfway(scene))
-    component = RunningComponent.model_construct(helm_release="api-app", version="1.0.0")
+    plan = scene.helm.history[API, "api-app"][0].plan
+    component = RunningComponent.model_construct(helm_release="api-app", version="1.0.0", plan=plan)
     assert (await with_live_versions(halfway(scene), component)).live_versions == versions
 
 
