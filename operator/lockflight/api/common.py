@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from fnmatch import fnmatchcase
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache
 from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer
@@ -130,7 +130,7 @@ class Copied(BaseModel):
 class Schema(Copied):
     """Base of every model in a CRD: frozen, camelCase in JSON, snake_case in Python, no unknown fields."""
 
-    model_config = ConfigDict(frozen=True, populate_by_name=True, alias_generator=to_camel, extra="forbid")
+    model_config = ConfigDict(frozen=True, populate_by_name=True, alias_generator=cache(to_camel), extra="forbid")
 
     def dump(self, fields: set[str] | None = None) -> dict[str, Any]:
         """The object, or these fields of it, as the API server stores it: JSON types, camelCase, and no null."""
@@ -277,7 +277,9 @@ def _timestamp(value: datetime) -> str:
     return text[:19] + "Z"
 
 
-Time = Annotated[
+# Pydantic builds the schema of a ``type`` alias once for each kind, and that of a plain alias for each field.
+# So the common scalars use the statement, which allows no description.
+type Time = Annotated[
     datetime,
     BeforeValidator(_aware),
     PlainSerializer(_timestamp, return_type=str),
@@ -303,28 +305,28 @@ Timeout = Annotated[
 ]
 """A duration longer than zero."""
 
-Digest = Annotated[str, Field(pattern=r"^sha256:[0-9a-f]{64}$", max_length=71)]
+type Digest = Annotated[str, Field(pattern=r"^sha256:[0-9a-f]{64}$", max_length=71)]
 """An OCI digest: ``sha256:`` and 64 lower-case hexadecimal digits."""
 
-Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", min_length=1, max_length=253)]
+type Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", min_length=1, max_length=253)]
 """The name of an object (DNS subdomain)."""
 
-ObjectName = Annotated[str, Field(max_length=253)]
+type ObjectName = Annotated[str, Field(max_length=253)]
 MAX_GROUPS = 2048
 """Maximum number of groups of somebody who decides. All are stored, because rights are checked again with them."""
 Groups = Annotated[tuple[ObjectName, ...], Field(max_length=MAX_GROUPS)]
 """The name of an object or user as written by the operator or the API server, which need no pattern."""
 
-Comment = Annotated[str, Field(max_length=1024)]
+type Comment = Annotated[str, Field(max_length=1024)]
 """Optional free text."""
 
-Uid = Annotated[str, Field(max_length=64)]
+type Uid = Annotated[str, Field(max_length=64)]
 """The UID of an object."""
 
 Image = Annotated[str, Field(min_length=1, max_length=512)]
 """An image reference as written in a manifest."""
 
-Label = Annotated[str, Field(pattern=LABEL, min_length=1, max_length=40)]
+type Label = Annotated[str, Field(pattern=LABEL, min_length=1, max_length=40)]
 """A DNS label of at most 40 characters: applications, components, environments, roles, evidence types."""
 
 SkippedSignOffs = Annotated[
@@ -340,7 +342,7 @@ NoTests = Annotated[
 ]
 Unchecked = Annotated[bool, Field(description="true: no verification ran and passed.")]
 
-Text = Annotated[str, Field(pattern=r"\S", max_length=1024)]
+type Text = Annotated[str, Field(pattern=r"\S", max_length=1024)]
 """A sentence or two for people."""
 
 RELEASE_VERSION: Final = (
