@@ -15,6 +15,7 @@ COMMAND = """
 import json, sys
 import lockflight.cli.main
 from lockflight.cli.app import App
+from lockflight.cli.client import Identity
 from lockflight.cli.connection import Connection
 
 stored = json.load(sys.stdin)
@@ -27,31 +28,39 @@ class Api:
     stream = list
     def lease(self, *_):
         return {"spec": {}}
+    def whoami(self):
+        return Identity("alice", ())
+    def can_i(self, verb, resource, namespace, name):
+        return name == "cab"
+    append = get
 
 Connection.send
-lockflight.cli.main.cli.main(sys.argv[1:], obj=App(server=Api()), standalone_mode=False)
+lockflight.cli.main.cli.main(sys.argv[1:], obj=App(server=Api(), chosen_root="root"), standalone_mode=False)
 print(json.dumps([*sys.modules]))
 """
 
 
-@pytest.mark.parametrize(("command", "most_modules"), [("why", 125), ("board", 175)])
-async def test_a_command_that_shows_a_status_loads_little(command, most_modules):
+@pytest.mark.parametrize(("command", "most_modules"), [("why", 125), ("board", 175), ("approve", 200)])
+async def test_a_common_command_loads_little(command, most_modules):
     """If it fails, look for a new constant or class that uses an import while its module is loaded."""
     world = FakeWorld()
     await world.environment("production", PRODUCTION)
     release = await world.release("1.0.0")
+    change = await world.change("chg-1", release)
     name = await world.promote(release, "production")
     await world.settle()
-    names = {"Environment": "production", "Release": release, "Promotion": name}
+    names = {"Environment": "production", "Release": release, "Promotion": name, "ChangeRequest": change}
     stored = json.dumps({kind: await world.raw(kind, each) for kind, each in names.items()}).encode()
-    arguments = [command, *([name] if command == "why" else []), "-n", world.stack, "--root-namespace", "root"]
+    own = {"why": [name], "board": [], "approve": [change, "--yes"]}[command]
+    arguments = [command, *own, "-n", world.stack]
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", ON_DEMAND + COMMAND, *arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     )
     *printed, loaded = (await process.communicate(stored))[0].decode().splitlines()
     modules = json.loads(loaded)
-    assert name in " ".join(printed)
+    assert (change if command == "approve" else name) in " ".join(printed)
     needless = {"kubernetes", "aiohttp", "cryptography", "lockflight.policy.gates", "lockflight.workflow"}
+    needless |= {"lockflight.api.models", "lockflight.policy.rules.effective", "lockflight.policy.audit.events"}
     assert needless & set(modules) == set()
     assert len([each for each in modules if each.startswith("lockflight")]) <= most_modules
 

@@ -76,7 +76,6 @@ from lockflight.policy.rules.upstream_environments import declared_upstream
 from lockflight.policy.targets.health.text import health_of_promotion
 from lockflight.writers.notes import note
 
-_RULE_KINDS: Final = [BY_NAME[model.__name__] for model in RULE_MODELS]
 _MOMENT: Final = timedelta(minutes=10)
 """Within this time, the same approval or delegation is a repeated command. Later, it is meant to last longer."""
 
@@ -439,9 +438,10 @@ class _RuleType(click.ParamType[tuple[Kind, str]]):
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[Kind, str]:
         """Parse kind and name."""
         kind_name, slash, name = str(value).partition("/")
-        kind = next((k for k in _RULE_KINDS if kind_name.lower() in (k.name.lower(), k.plural, k.short)), None)
+        kinds = [BY_NAME[model.__name__] for model in RULE_MODELS]
+        kind = next((k for k in kinds if kind_name.lower() in (k.name.lower(), k.plural, k.short)), None)
         if kind is None or not slash or not name:
-            allowed = ", ".join(f"{kind.short}/NAME" for kind in _RULE_KINDS)
+            allowed = ", ".join(f"{kind.short}/NAME" for kind in kinds)
             self.fail(f"{value!r} is not a rule: write {allowed}", param, ctx)
         return kind, name
 

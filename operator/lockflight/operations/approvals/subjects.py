@@ -11,7 +11,7 @@ from lockflight.admission.people import LISTS, MAX_ENTRIES_PER_PERSON, PeopleLis
 from lockflight.api.change_records import Review, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, Decision
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, Independence
 from lockflight.api.kinds import BY_NAME, Kind
 from lockflight.api.models import Rule
 from lockflight.api.promotion import Phase, Promotion
@@ -20,7 +20,6 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.approvals.decisions import DEFERRED
 from lockflight.insight.approvals.roles import required_roles
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_for_next_start, why_approval_is_useless
-from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.rights import APPROVE, RELEASE_MANAGER
 from lockflight.policy.approvals.separation_of_duties import (
@@ -35,12 +34,11 @@ from lockflight.policy.changes.emergency_debts import APPROVER, emergency_approv
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.history.outcome import Outcome
-from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.baselines import baseline_for_tier, merge_independence
 from lockflight.policy.rules.edits import rejection_of
 from lockflight.policy.rules.effective import merge_baseline
 
-Decidable = ChangeRequest | Promotion | Rule
+type Decidable = ChangeRequest | Promotion | Rule
 
 APPROVALS: Final = "approvals"
 SIGN_OFFS: Final = "signOffs"
@@ -151,7 +149,8 @@ class ToDecide:
     def excludes_developers(self) -> bool:
         """Whether those who may create releases or promotions cannot approve it."""
         if isinstance(self.subject, ChangeRequest) and self.policy.independent:
-            return separates_functions(self._rules_of(self.subject.spec.environments))
+            rules = (each for pair in self._with_baselines(self.subject.spec.environments) for each in pair if each)
+            return merge_independence(each.spec.change_control for each in rules) is Independence.FUNCTION
         return self.policy.never_by_developers
 
     @property
@@ -159,7 +158,8 @@ class ToDecide:
         """The roles whose decision is wanted most."""
         subject = self.subject
         if isinstance(subject, Promotion):
-            exits = (each.spec.exit for each in self._rules_of([subject.spec.environment_ref.name]))
+            pairs = self._with_baselines([subject.spec.environment_ref.name])
+            exits = (merge_baseline(each, baseline, self._stack).spec.exit for each, baseline in pairs)
             return [need.role for exit_rules in exits if exit_rules for need in exit_rules.sign_offs]
         if isinstance(subject, ChangeRequest) and self.field == REVIEW:
             return list(dict.fromkeys([_USUAL_REVIEWER, *(need.role for need in subject.status.roles_required)]))
@@ -178,11 +178,14 @@ class ToDecide:
             return sorted(roles if lacked_approval(subject) else {*roles, RELEASE_MANAGER})
         return [need.role for need in subject.status.roles_required]
 
-    def _rules_of(self, names: Collection[str]) -> list[EffectiveEnvironment]:
-        stack = [each for each in self.environments if each.metadata.namespace == self.subject.metadata.namespace]
+    @property
+    def _stack(self) -> list[Environment]:
+        return [each for each in self.environments if each.metadata.namespace == self.subject.metadata.namespace]
+
+    def _with_baselines(self, names: Collection[str]) -> list[tuple[Environment, Environment | None]]:
         baselines = [each for each in self.environments if each.metadata.namespace != self.subject.metadata.namespace]
-        named = (each for each in stack if each.metadata.name in names)
-        return [merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), stack) for each in named]
+        named = (each for each in self._stack if each.metadata.name in names)
+        return [(each, baseline_for_tier(baselines, each.spec.tier)) for each in named]
 
     def last_index(self, user: str, role: str | None = None) -> int | None:
         """Return the index of the last entry that the user made in their own name, and not as a deputy."""

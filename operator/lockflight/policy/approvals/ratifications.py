@@ -24,12 +24,15 @@ VOID_WITHDRAWAL: Final = "Withdrawal not counted"
 """The word for a withdrawal that somebody wrote for another person, without a delegation."""
 _WORDS: Final = {"Approved": RATIFIED, "Rejected": REFUSED, "Withdrawn": WITHDRAWN, "Deferred": DEFERRED}
 
+type _Approvals = Sequence[RecordedDecision]
+"""A dataclass evaluates its annotations, but not an alias, so the import stays lazy."""
+
 
 @dataclass(frozen=True, slots=True)
 class UsedEmergency:
     """An emergency change under which a promotion has started."""
 
-    counted: Sequence[RecordedDecision]
+    counted: _Approvals
     """The approvals that counted for its starts."""
     first_later: int
     """Index of the first entry that came after the first start."""

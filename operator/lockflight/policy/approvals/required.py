@@ -161,7 +161,7 @@ def assign_roles(by_role: Mapping[str, Sequence[str]], needs: Sequence[RoleCount
 
 # Approval of an environment's own rules (spec.governance).
 
-RuleObject = Environment | FreezeWindow | ReleaseCalendar | ChangeSystem
+type RuleObject = Environment | FreezeWindow | ReleaseCalendar | ChangeSystem
 """Objects whose edits require approval under governance. StandardChanges have their own approvals."""
 
 

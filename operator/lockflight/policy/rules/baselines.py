@@ -1,13 +1,13 @@
 """Finds the baseline of a tier: the company's Environment whose rules all environments of that tier inherit.
 
-It also merges the soak time and the calendar, which status commands need without the cost of importing
-``effective.py``.
+It also merges the soak time, the calendar, and the independence of approvers, which commands need without the cost of
+importing ``effective.py``.
 """
 
 from collections.abc import Iterable
 
 from lockflight.api.common import Ref, Tier, parse_duration
-from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.environment import ChangeControl, Environment, EnvironmentSpec, Independence
 
 
 def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environment | None:
@@ -40,6 +40,12 @@ def merge_soak(own: EnvironmentSpec, base: EnvironmentSpec | None) -> str:
 def merge_calendar(own: EnvironmentSpec, base: EnvironmentSpec | None) -> Ref | None:
     """The calendar that the baseline names, else the environment's own."""
     return (base.calendar_ref if base else None) or own.calendar_ref
+
+
+def merge_independence(controls: Iterable[ChangeControl | None]) -> Independence | None:
+    """The strictest independence of approvers that any of these sections asks for."""
+    asked = (control.independence for control in controls if control and control.independence)
+    return min(asked, key=list(Independence).index, default=None)
 
 
 def names_calendar(baseline: Environment | None) -> bool:

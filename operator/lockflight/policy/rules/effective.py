@@ -35,7 +35,7 @@ from lockflight.policy.plans.values.file import merge_values
 from lockflight.policy.promotions.analysis.rules import check_metric_rules, merge_checks, merge_watch
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.evidence import merge_trust, required_evidence
-from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_calendar
+from lockflight.policy.rules.baselines import merge_calendar, merge_independence, merge_soak, names_calendar
 from lockflight.policy.rules.environment_order import bypassed_environments
 from lockflight.policy.rules.long_sections import merged_section
 from lockflight.policy.rules.tightening import (
@@ -334,7 +334,6 @@ def _merge_change_control(
     system = base.change_system_ref or own.change_system_ref
     if system is not None and own.change_system_ref not in (None, system):
         refuse("changeControl.changeSystemRef", "another system", f"{system.name}, as the baseline says")
-    independences = [each for each in (own.independence, base.independence) if each]
     return ChangeControl(
         normal=_merge_normal(own.normal, base.normal, refuse),
         standard=standard,
@@ -343,7 +342,7 @@ def _merge_change_control(
         attempts=attempts,
         relays=own.relays or base.relays,
         change_system_ref=system,
-        independence=min(independences, key=list(Independence).index, default=None),
+        independence=merge_independence((own, base)),
     )
 
 

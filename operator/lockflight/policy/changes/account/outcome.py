@@ -47,9 +47,11 @@ def outcome_statements(
         else:
             yield _debt_of_board(debt, zone)
     # Auditors have to see it if somebody has reviewed a change that they approved, also through a deputy.
-    names = (name for each in approvals_in_status(change) for name in (each.by, each.on_behalf_of))
+    reviews = status.review if status.used_by else ()
+    approvals = approvals_in_status(change) if reviews else ()
+    names = (name for each in approvals for name in (each.by, each.on_behalf_of))
     approvers = {same_person(name) for name in names if name}
-    for review in (each for each in status.review if status.used_by and same_person(each.by or "") in approvers):
+    for review in (each for each in reviews if same_person(each.by or "") in approvers):
         yield unusual(Part.OUTCOME, "Reviewed by an approver", f"{review.by} has approved and reviewed it")
     if status.outcome is not None:
         yield key(Part.OUTCOME, "Closed as", status.outcome.value)
