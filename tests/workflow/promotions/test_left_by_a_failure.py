@@ -248,5 +248,9 @@ async def test_a_first_installation_that_helm_did_not_complete_can_be_removed(fa
     await fake.approve(change.metadata.name, "erin", role="ecab" if change.is_emergency else "cab")
     await fake.advance(minutes=1)
     assert not fake.helm.history(TARGET, APP)
-    again = await run_as(fake, "jo", ["remove", "payments", "--env", "production"], fake.stack)
-    assert "payments does not run in production" in again.output
+    for deleted in ((), ["payments-1.0.0-production-remove"]):
+        for name in deleted:
+            await fake.delete("Promotion", name)
+        await fake.settle()
+        again = await run_as(fake, "jo", ["remove", "payments", "--env", "production"], fake.stack)
+        assert "payments does not run in production" in again.output

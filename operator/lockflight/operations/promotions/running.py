@@ -13,7 +13,7 @@ from lockflight.policy.changes.last_deployment import LastDeployment
 from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetPromotions
-from lockflight.policy.promotions.progress import is_in_all_clusters
+from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters
 from lockflight.policy.promotions.waves import environment_targets
 from lockflight.policy.targets.places import copies_of
 
@@ -73,6 +73,9 @@ def release_to_remove(
     except NothingRunsError:
         last = history_of(app, target, application).last_change()
         if last is None or last.status.deployed_at is not None or last.status.phase not in _STOPPED:
+            raise
+        removals = (each for each in target.status.removed_targets or () if each.application == application)
+        if any(each.removed_at >= execution_start(last) for each in removals):
             raise
         name = last.spec.release_ref.name
         return get(app, Release, name), f"what is left of {name}"
