@@ -67,6 +67,8 @@ async def test_a_removal_that_stops_in_a_mixed_target_names_what_is_left_and_can
         await fake.settle()
     assert (await fake.status("Environment", "production"))["running"] == "payments 1.1.0 (Mixed)"
     assert "1.1.0 (partly removed)" in await say(fake, "board")
+    record = await say(fake, "audit show payments-1.0.0-production-remove")
+    assert ("risk: High" in record, "was not the one" in record, "none yet" in record) == (True, False, False)
     await remove(fake, "payments", "payments-1.1.0-production-remove")
     assert versions_in(fake, TARGET) == {}
 

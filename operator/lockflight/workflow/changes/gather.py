@@ -179,8 +179,7 @@ async def with_plans(  # noqa: PLR0913
     change = change.with_fields(status=change.status.with_fields(known_failures=failures[:MAX_KNOWN_FAILURES] or None))
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
     plans = await add_field_changes(deps, change, plans, assessed)
-    stored = change.status.plans if change.status.observed_generation == change.metadata.generation else ()
-    plans = _with_last_known(plans, stored, assessed, change.spec.environments)
+    plans = _with_last_known(change, plans, assessed)
     plans = await with_contexts(deps, change, plans, effective_environments)
     unplanned = set(assessed) - {plan.environment for plan in plans}
     is_known = bool(plans) and not other_problems and not (problems and (unplanned or not assessed))
@@ -283,21 +282,22 @@ def _is_overtaken_everywhere(
 
 
 def _with_last_known(
-    plans: Iterable[ChangePlan],
-    stored: Iterable[ChangePlan],
-    assessed: Mapping[str, Assessment | PlanProblem],
-    order: Sequence[str],
+    change: ChangeRequest, plans: Iterable[ChangePlan], assessed: Mapping[str, Assessment | PlanProblem]
 ) -> tuple[ChangePlan, ...]:
     """Return ``plans``, with the stored plan for each environment that cannot be assessed at the moment.
 
     Approvals stay bound to what people saw. Nothing starts on a stored plan: the gates compare it with a new one.
+    A plan that was carried out also stays if no other can ever be made, as after a removal that has failed halfway.
     """
-    by_environment = {plan.environment: plan for plan in plans}
-    for plan in stored:
+    by_environment, used = {plan.environment: plan for plan in plans}, used_environments(change)
+    is_current = change.status.observed_generation == change.metadata.generation
+    for plan in change.status.plans:
         answer = assessed.get(plan.environment)
-        if answer is not None and _is_unknown(answer, plan):
+        if is_current and answer is not None and _is_unknown(answer, plan):
             by_environment[plan.environment] = plan
-    return tuple(by_environment[name] for name in order if name in by_environment)
+        elif plan.environment in used:
+            by_environment.setdefault(plan.environment, plan)
+    return tuple(by_environment[name] for name in change.spec.environments if name in by_environment)
 
 
 def _is_unknown(answer: Assessment | PlanProblem, stored: ChangePlan) -> bool:

@@ -98,7 +98,7 @@ UNREAD = {"delta": "storage cannot be read", "revisions": (), "base": digest("em
 )
 def test_the_plan_that_people_saw_outlasts_an_outage_but_no_contradiction(answer, summary):
     new = () if answer in (OUTAGE, BROKEN) else (SEEN.with_fields(summary="new summary"),)
-    plans = gather._with_last_known(new, [SEEN], {"production": answer}, ["uat", "production"])
+    plans = gather._with_last_known(having_seen(), new, {"production": answer})
     assert [each.summary for each in plans] == ([summary] if summary else [])
 
 
