@@ -8,12 +8,14 @@ from dataclasses import replace
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
+from lockflight.api.common import Manifest, Schema
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.events import Baseline, Difference, RuleInForce, RulesChanged
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.same_objects import once_per_objects
 from lockflight.policy.plans.values.secrecy import keyed_mask, mask_secrets
 from lockflight.policy.rules.edits import editor_since
 
@@ -40,12 +42,15 @@ def rule_spec(rule: Living) -> dict[str, Any]:
     return spec
 
 
-def rule_spec_as_written(rule: Living) -> dict[str, Any]:
+def rule_spec_as_written(rule: Living) -> Manifest:
     """The spec of a rule without defaults, so that new fields in a later version change nothing."""
-    spec: dict[str, Any] = _plain(
-        rule.spec.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=True)
-    )
-    return spec
+    return _without_defaults(rule.spec)
+
+
+@once_per_objects
+def _without_defaults(spec: Schema) -> Manifest:
+    fields: Manifest = _plain(spec.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=True))
+    return fields
 
 
 def rule_digest(rule: Living) -> str:

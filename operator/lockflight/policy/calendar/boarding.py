@@ -14,6 +14,7 @@ from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.trains import Train, Trains, trains
+from lockflight.policy.common.same_objects import once_per_objects
 
 _FAR: Final = 150
 """How many trains ahead a release may name."""
@@ -87,6 +88,7 @@ def _end_of_previous(calendar_trains: Trains, train: Train, now: datetime) -> da
     return min(calendar_trains.train(train.index - 1).until, now)
 
 
+@once_per_objects
 def with_current_times(calendar: ReleaseCalendar, row: Boarded) -> Boarded:
     """``row`` with the times that the holidays, offsets, and moves of ``calendar`` give it. Raises InvalidTime."""
     calendar_trains, train = trains(calendar), train_in(calendar, row)

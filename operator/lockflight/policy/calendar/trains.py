@@ -31,6 +31,7 @@ from lockflight.policy.calendar.times import (
     parse_wall_time,
     wall_time_to_instant,
 )
+from lockflight.policy.common.same_objects import once_per_objects
 from lockflight.policy.rules.edits import has_stopping_edit
 
 _MONTHS: Final = {Every.MONTH: 1, Every.QUARTER: 3}
@@ -337,6 +338,7 @@ def _month(index: int) -> date:
     return date(index // 12, index % 12 + 1, 1)
 
 
+@once_per_objects
 def trains(calendar: ReleaseCalendar) -> Trains:
     """The trains of ``calendar``. Raises InvalidTime.
 

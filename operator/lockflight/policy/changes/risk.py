@@ -30,7 +30,7 @@ from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
 from lockflight.policy.plans.model import DIGEST_VERSION, Plan, PlanProblem, Revision
 from lockflight.policy.plans.removals import with_staying
-from lockflight.policy.promotions.gate_input import DEPLOYED_PHASES, GateInput
+from lockflight.policy.promotions.gate_input import DEPLOYED_PHASES, GateInput, once_per_input
 from lockflight.policy.promotions.observed import if_read
 from lockflight.policy.promotions.progress import failed_watch
 from lockflight.policy.promotions.status_text import join_names
@@ -265,6 +265,7 @@ def _version_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
         yield 1, join_names(difference.replaced, 5)
 
 
+@once_per_input
 def target_difference(inputs: GateInput) -> PlanDifference | str:
     """Return what would change in the target, or an explanation if that is not known."""
     plan, running = inputs.observed.plan, inputs.observed.running_footprints

@@ -26,7 +26,7 @@ def name_of(obj: Living | StepObject) -> StepObject:
     """Kind, namespace, and name of an object."""
     if isinstance(obj, StepObject):
         return obj
-    return StepObject.model_construct(kind=obj.kind, namespace=obj.metadata.namespace, name=obj.metadata.name)
+    return _ANY_STEP.object.with_fields(kind=obj.kind, namespace=obj.metadata.namespace, name=obj.metadata.name)
 
 
 _ANY_STEP: Final = NextStep.model_construct(

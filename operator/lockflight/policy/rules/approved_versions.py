@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lockflight.api.common import CREATOR_ANNOTATION
+from lockflight.api.common import CREATOR_ANNOTATION, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
@@ -150,10 +150,10 @@ def last_approved_digest(baseline: Environment) -> str:
     return _digest_in_use(approved, content)
 
 
-def _digest_in_use(rule: RuleObject, spec: dict[str, Any], promotes_from: Sequence[str] | None = None) -> str:
+def _digest_in_use(rule: RuleObject, spec: Manifest, promotes_from: Sequence[str] | None = None) -> str:
     """Return the digest of the spec and the path, or the one with old field names if people have decided on that."""
 
-    def digest_of(fields: dict[str, Any]) -> str:
+    def digest_of(fields: Manifest) -> str:
         return canonical_digest(fields if promotes_from is None else {"spec": fields, "promotesFrom": [*promotes_from]})
 
     current = digest_of(spec)
@@ -166,7 +166,7 @@ def _digest_in_use(rule: RuleObject, spec: dict[str, Any], promotes_from: Sequen
 
 def _approved_content(rule: RuleObject | StandardChange, identities: Identities) -> dict[str, Any]:
     written = identities.as_written()
-    return rule_spec_as_written(rule) | ({"identities": written} if written else {}) | _changed_servers(rule)
+    return {**rule_spec_as_written(rule), **({"identities": written} if written else {}), **_changed_servers(rule)}
 
 
 def _changed_servers(rule: RuleObject | StandardChange) -> dict[str, Any]:
