@@ -88,11 +88,9 @@ def _save(value: object, world: FakeWorld | None) -> bytes | None:
     """A value with all that it refers to, and the state of the world. None if a part of them cannot be copied."""
 
     class Pickler(pickle.Pickler):
-        def persistent_id(self, obj: object) -> str | None:
-            return "world" if obj is world and world is not None else None
-
         def reducer_override(self, obj: object) -> Any:
-            return _reduced(obj)
+            # ``persistent_id`` would also be called for each text and number.
+            return (_the_world, ()) if obj is world else _reduced(obj)
 
     try:
         Pickler(written := io.BytesIO()).dump((value, vars(world) if world else None))
@@ -105,13 +103,18 @@ def _restore(saved: bytes, world: FakeWorld | None) -> Any:
     """A new copy of the value that was saved. The world gets the saved state."""
 
     class Unpickler(pickle.Unpickler):
-        def persistent_load(self, _: object) -> FakeWorld | None:
-            return world
+        def find_class(self, module: str, name: str) -> Any:
+            found = super().find_class(module, name)
+            return (lambda: world) if found is _the_world else found
 
     value, state = Unpickler(io.BytesIO(saved)).load()
     if world is not None:
         world.__dict__ = state
     return value
+
+
+def _the_world() -> None:
+    """Stands for the world that gets the saved state."""
 
 
 def _reduced(obj: object) -> Any:
