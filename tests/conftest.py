@@ -22,7 +22,14 @@ from tests import exploring
 from tests.selection import is_selected
 from tests.slow import is_slow
 
-pytest_plugins = ["tests.loopback.fixtures", "tests.older", "tests.selection", "tests.steps_of_gates", "tests.times"]
+pytest_plugins = [
+    "tests.loopback.fixtures",
+    "tests.older",
+    "tests.selection",
+    "tests.speed",
+    "tests.steps_of_gates",
+    "tests.times",
+]
 
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -34,7 +41,8 @@ if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) > (os.cpu_count() or 1)
     os.environ["GOMAXPROCS"] = "1"
     with suppress(AttributeError, OSError):
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
-gc.set_threshold(100_000)
+# Most of what a scenario makes is garbage when it ends. Looking earlier only moves it to an older generation.
+gc.set_threshold(700_000)
 # The command must not take the CI run of these tests for that of a release, or ask it for a token.
 for _name in ("GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "JENKINS_URL", "LOCKFLIGHT_ID_TOKEN"):
     os.environ.pop(_name, None)
