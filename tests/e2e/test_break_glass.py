@@ -73,6 +73,11 @@ def test_changes_made_with_break_glass_access_need_a_review(stack: Stack) -> Non
 
     closed = stack.lockflight("guard", "close", target, person="ines")
     assert closed.returncode == 0, closed.stderr
+    (opening,) = eventually(
+        lambda: [each for each in stack.status("lfchg", record)["openings"] if "closedAt" in each], "its closing"
+    )
+    # The operator takes this time from the API server's managedFields.
+    assert opening["since"] <= opening["endedAt"] <= opening["closedAt"]
     regularized = stack.lockflight("change", "regularize", record, "--incident", "INC-4711", person="jo")
     assert regularized.returncode == 0, regularized.stderr
     assert stack.get("lfchg", record)["spec"]["incident"]["id"] == "INC-4711"
