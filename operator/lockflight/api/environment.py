@@ -75,7 +75,7 @@ from lockflight.api.removals import RemovalOptions, Writers
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
 from lockflight.api.routine import MAX_SCALED, ScaledWorkload
-from lockflight.api.running import RunningComponents
+from lockflight.api.running import PARTLY_REMOVED, RunningComponents
 from lockflight.api.scans import ScanRule
 from lockflight.api.services import MAX_REMEMBERED, Departure, Rename
 from lockflight.formats import spellings
@@ -817,7 +817,9 @@ class TargetStatus(Schema):
     @property
     def shown_release(self) -> str:
         """The release that runs, or what a failure has left instead."""
-        return f"{self.application} {self.shown_version} (Mixed)" if self.components else self.release
+        if self.components:
+            return f"{self.application} {self.shown_version} (Mixed)"
+        return f"{self.release} ({self.state})" if self.state == PARTLY_REMOVED else self.release
 
 
 # The default status, which the API server shows until the operator has written one.

@@ -7,6 +7,7 @@ from pydantic import Field
 from lockflight.api.common import Digest, ObjectName, Schema, Time, Uid
 
 MAX_RUNNING = 32
+PARTLY_REMOVED = "PartlyRemoved"
 
 
 class RunningComponent(Schema):

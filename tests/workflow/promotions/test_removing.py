@@ -228,6 +228,7 @@ async def test_a_removal_that_fails_halfway_reports_what_is_left(fake: FakeWorld
     assert "removed: payments-web; left: payments-api" in await fake.succeeded_message(failed)
     (row,) = (await fake.status("Environment", "integration"))["targets"]
     assert (row["state"], row.get("verifiedAt")) == ("PartlyRemoved", None)
+    assert (await fake.status("Environment", "integration"))["running"] == f"{release} (PartlyRemoved)"
 
     assert await fake.phase(await removal(fake, release, name="again")) == "Succeeded"
     assert await targets(fake) == []

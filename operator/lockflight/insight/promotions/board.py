@@ -24,6 +24,7 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Refusal, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.running import PARTLY_REMOVED
 from lockflight.insight.promotions.headline import describe_not_yet
 from lockflight.insight.steps.wording import dump_steps, steps_in_date
 from lockflight.insight.targets.drift import drift_in
@@ -32,7 +33,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.removal_text import removal_noun
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
-from lockflight.policy.promotions.progress import PARTLY_REMOVED, is_in_all_clusters
+from lockflight.policy.promotions.progress import is_in_all_clusters
 from lockflight.policy.promotions.status_text import describe_components
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.releases.versions import build_order, version_order

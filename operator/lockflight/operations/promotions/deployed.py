@@ -20,11 +20,12 @@ from lockflight.api.kinds import PROMOTION
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.running import PARTLY_REMOVED
 from lockflight.operations.common.errors import ForbiddenError, TimedOutError
 from lockflight.operations.common.objects import get, missing_operator, wait_for
 from lockflight.operations.common.session import Session
 from lockflight.policy.promotions.analysis.watch import is_watched
-from lockflight.policy.promotions.progress import PARTLY_REMOVED, failed_watch, has_left_changes
+from lockflight.policy.promotions.progress import failed_watch, has_left_changes
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
 """Time after which the environment's status reflects a promotion."""

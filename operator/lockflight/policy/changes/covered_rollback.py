@@ -15,6 +15,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy, U
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.running import PARTLY_REMOVED
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.rollback_strategies import Reversal
@@ -32,7 +33,7 @@ from lockflight.policy.plans.model import HelmStatus, PlanProblem, Revision
 from lockflight.policy.promotions.analysis.watch import is_inconclusive
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, TargetPromotions, with_observed
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.promotions.progress import PARTLY_REMOVED, failed_watch, is_backed_out, start_order
+from lockflight.policy.promotions.progress import failed_watch, is_backed_out, start_order
 from lockflight.policy.promotions.urgency import terms_of_promotion
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.places import copies_of

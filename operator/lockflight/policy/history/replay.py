@@ -17,9 +17,10 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import DeploymentRecord, Release, ReleaseType
+from lockflight.api.running import PARTLY_REMOVED
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
-from lockflight.policy.promotions.progress import DONE_WAVE_STATES, PARTLY_REMOVED
+from lockflight.policy.promotions.progress import DONE_WAVE_STATES
 from lockflight.policy.releases.versions import is_version, version_order
 
 _EVERYWHERE: Final = ""

@@ -10,12 +10,11 @@ from lockflight.api.common import grouped
 from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.running import RunningComponent
+from lockflight.api.running import PARTLY_REMOVED, RunningComponent
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
 from lockflight.policy.history.way_back import changed_setting
 from lockflight.policy.plans.model import short_digest
-from lockflight.policy.promotions.progress import PARTLY_REMOVED
 
 _MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""

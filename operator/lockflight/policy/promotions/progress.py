@@ -21,7 +21,6 @@ from lockflight.api.promotion import (
 )
 
 DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
-PARTLY_REMOVED: Final = "PartlyRemoved"
 DEPLOYED_AND_WAITING: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 

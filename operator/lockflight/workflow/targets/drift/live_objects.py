@@ -17,6 +17,7 @@ from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatu
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.running import PARTLY_REMOVED
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.history.target_status import (
@@ -34,7 +35,6 @@ from lockflight.policy.plans.building import without_secret_data
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.model import PlanProblem, Ref, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.promotions.progress import PARTLY_REMOVED
 from lockflight.policy.promotions.pruning import by_identity, identity
 from lockflight.policy.promotions.waves import promotion_in, promotions_at, promotions_in
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, image_registries
