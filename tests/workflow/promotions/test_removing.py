@@ -7,6 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.workflow.played_once import played_once
+from tests.workflow.targets.test_drift import DETECT
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld, World
 
 TWO: dict[str, dict[str, Any]] = {"api": {}, "web": {}}
@@ -52,6 +53,30 @@ async def test_a_removal_uninstalls_the_application_and_updates_every_status(wor
     assert "runningSince" not in deployment_record
     assert deployment_record["signedOffAt"]
     assert not (await world.status("Release", release)).get("inUse")
+
+
+async def deployed(world: World, *versions: str) -> None:
+    for replicas, version in enumerate(versions, 2):
+        values = {name: {"replicaCount": replicas} for name in TWO}
+        await world.promote(await world.release(version, values=values), "integration", name=version)
+        await world.advance(minutes=1)
+
+
+@pytest.mark.parametrize("deleted", [["1.1.0", "2.1.0"], ["1.1.0", "remove", "2.0.0", "2.1.0"]])
+async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, deleted: list[str]) -> None:
+    await runs(fake)
+    await fake.edit("Environment", "integration", **DETECT)
+    await deployed(fake, "1.1.0", "1.2.0")
+    await removal(fake, "payments-1.2.0")
+    await fake.advance(minutes=1)
+    await deployed(fake, "2.0.0", "2.1.0")
+    for name in deleted:
+        await fake.delete("Promotion", name)
+    await fake.settle()
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    await deployed(fake, "2.2.0")
+    assert await fake.phase("2.2.0") == "Succeeded"
+    assert [each["revision"] for each in row["revisions"]] == [2, 2]
 
 
 async def test_a_removed_application_can_be_deployed_again(world: World) -> None:

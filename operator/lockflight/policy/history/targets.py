@@ -53,8 +53,7 @@ class _Fold:
             deployments = [each for each in deployments if each.started_at >= row.changed_at]
         for each in deployments:
             row = _after_removal(row, each) if each.action is Action.REMOVE else self._after(row, each)
-        numbers = {each.helm_release: each.revision for each in stored.revisions} if stored else {}
-        return row and with_newest_revisions(row, newest_own_revisions(promotions, numbers))
+        return row and with_newest_revisions(row, _newest_own_revisions(row, stored, promotions))
 
     def _after(self, row: TargetStatus | None, deployment: Deployment) -> TargetStatus | None:
         """Return the row after a deployment or a rollback, which may have succeeded, failed, or backed out."""
@@ -261,13 +260,27 @@ def removes(removal: Promotion, row: TargetStatus) -> bool:
     return is_same and execution.started_at >= row.deployed_at
 
 
-def newest_own_revisions(promotions: Iterable[Promotion], before: Mapping[str, int]) -> Mapping[str, int]:
-    """The newest revision of each Helm release that Lockflight made, starting from those recorded in ``before``."""
-    newest = dict(before)
+def _newest_own_revisions(
+    row: TargetStatus, stored: TargetStatus | None, promotions: Iterable[Promotion]
+) -> Mapping[str, int]:
+    """Return the newest revision of each Helm release that Lockflight made. ``promotions`` are in their order.
+
+    After an uninstall, Helm counts from 1 again, so a number from before the row's deployment only counts for a Helm
+    release that has no later one. The ``stored`` row also knows deleted promotions, and reverts of drift.
+    """
+    earlier, later = dict[str, int](), dict[str, int]()
+    known = {each.helm_release: each.revision for each in stored.revisions} if stored else {}
+    is_new = stored is not None and stored.promotion_uid != row.promotion_uid and stored.deployed_at < row.deployed_at
     for promotion in promotions:
-        for row in promotion.status.components:
-            newest[row.helm_release] = max((newest.get(row.helm_release, 0), *row.numbers))
-    return {name: number for name, number in newest.items() if number}
+        is_earlier = promotion.status.finished_at is not None and promotion.status.finished_at < row.deployed_at
+        for each in (each for each in promotion.status.components if each.numbers):
+            if is_earlier:
+                earlier[each.helm_release] = max(each.numbers)
+            else:
+                later[each.helm_release] = max(later.get(each.helm_release, 0), *each.numbers)
+    if not is_new:
+        later = {name: max(number, known.get(name, 0)) for name, number in later.items()}
+    return earlier | known | later
 
 
 def with_newest_revisions(row: TargetStatus, newest: Mapping[str, int]) -> TargetStatus:
