@@ -111,6 +111,7 @@ async def test_the_change_of_a_switch_covers_the_return_to_helm() -> None:
     await second_release(world)
     assert await again(world, "HelmRollback", deployer=ARGO_CD) == "Succeeded"
     assert f"back to the earlier deployer of {RELEASE}?" in await say(world, ROLLBACK)
+    assert "already rolled back in production to its earlier deployer" in await say(world, ROLLBACK)
     assert (live(world), world.tools.pinned_in(TARGET)) == (("1.1.0", None), False)
 
 

@@ -19,6 +19,7 @@ from lockflight.operations.promotions.running import history_of, last_deployment
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.statements import moment
 from lockflight.policy.history.helm import HelmHistory
+from lockflight.policy.history.way_back import Setting, changed_setting
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters
 
 
@@ -34,6 +35,8 @@ class EarlierOrder:
     at: datetime | None
     further: Release | None = None
     """The release before the one to which it returns."""
+    setting: Setting = "values"
+    """What it restores if it returns to the release that it takes back."""
 
     @property
     def has_failed(self) -> bool:
@@ -48,7 +51,7 @@ class EarlierOrder:
             spec.release_ref.name,
         )
         way = " by uninstalling it" if spec.action is Action.REMOVE else f" to {to}"
-        way = " to its earlier values" if spec.action is Action.ROLLBACK and self.undone == to else way
+        way = f" to its earlier {self.setting}" if spec.action is Action.ROLLBACK and self.undone == to else way
         order = f"{self.by} on {moment(self.at, zone)}" if self.at else self.by
         order += f" ({spec.reason})" if spec.reason else ""
         place = f"in {spec.environment_ref.name}{way}"
@@ -154,4 +157,6 @@ def _order(rollback: Promotion, application: str, history: HelmHistory, further:
     is_automatic = any(each.status.watch and each.status.watch.rollback == meta.name for each in history.promotions)
     by = "after a failed watch period" if is_automatic else f"by {meta.creator or 'an unknown user'}"
     at = rollback.status.finished_at or meta.creation_timestamp
-    return EarlierOrder(rollback, application, undone[-1].release if undone else None, by, at, further)
+    last = undone[-1] if undone else None
+    setting = changed_setting(last.promotion if last else None, history.promotions) or "values"
+    return EarlierOrder(rollback, application, last.release if last else None, by, at, further, setting)
