@@ -233,6 +233,13 @@ HISTORIES = {
         Step("roll_back_by_hand", within="Verifying"),
         *shipped("1.1.0", "second", components=("app", "web")),
     ),
+    "a first installation is aborted while it is verified, and its uninstall fails": (
+        Rules(smoke_test=True, metrics=True),
+        Step("fail", {"component": "app"}, within="Verifying"),
+        Step("abort", {"promotion": "first"}, within="Verifying"),
+        step("release", version="1.0.0"),
+        *promoted("1.0.0", "first", strategy="Uninstall"),
+    ),
     "a ticket is rejected between two components": (
         Rules(tickets=True),
         Step("decide", {"change": "chg-first", "person": "alice", "word": "Rejected"}, within="Deploying"),

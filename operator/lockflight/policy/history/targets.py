@@ -15,6 +15,7 @@ from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
 from lockflight.policy.history.way_back import changed_setting
 from lockflight.policy.plans.model import short_digest
+from lockflight.policy.promotions.progress import LEFT_IN_PLACE
 
 _MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""
@@ -69,7 +70,7 @@ class _Fold:
             return self._after_failure(None if is_first else row, deployment)
         if is_first and (begun := _begun_components(deployment)):
             return _mixed(None, deployment._replace(left=begun))
-        has_uninstalled = deployment.remediation == "Uninstall" and deployment.phase in _REVERTED_PHASES
+        has_uninstalled = deployment.remediation == "Uninstall" and _was_backed_out(deployment)
         # A back-out that uninstalls also removes what an earlier promotion had left unverified.
         return (
             None
@@ -190,8 +191,10 @@ def _begun_components(failed: Deployment) -> tuple[RunningComponent, ...]:
 
 
 def _was_backed_out(deployment: Deployment) -> bool:
-    """Whether the deployment was taken back. After an abort, it may have been left in place instead."""
-    stays = deployment.phase is Phase.ABORTED and deployment.remediation in (None, "Hold")
+    """Whether the deployment was taken back. After an abort, it may have been left in place, or failed to go back."""
+    components = deployment.promotion.status.components if deployment.promotion else ()
+    is_stuck = deployment.remediation == "Uninstall" and any(each.state in LEFT_IN_PLACE for each in components)
+    stays = deployment.phase is Phase.ABORTED and (deployment.remediation in (None, "Hold") or is_stuck)
     return deployment.phase in _REVERTED_PHASES and deployment.verified_at is None and not stays
 
 
