@@ -44,7 +44,7 @@ async def test_an_emergency_is_told_to_remove_the_copy_in_an_emergency(fake: Fak
     await say(fake, f"emergency deploy {await ledger(fake, '2.0.0')} --env integration --incident INC-1 --name fix")
     await fake.approve("fix", "erin", role="ecab")
     await fake.advance(minutes=1)
-    removal = f"emergency {REMOVE_COPY} --incident INC-1"
+    removal = "emergency remove payments --env integration --incident INC-1 --left-in payments-integration"
     assert removal in await say(fake, "why ledger-2.0.0-integration")
     await say(fake, f"{removal} --name copy")
     await fake.approve("copy", "erin", role="ecab")

@@ -55,15 +55,8 @@ def remove_command(
     stack: str, application: str, environment: str, options: RemovalOptions | None = None, *, raises_change: bool
 ) -> str:
     """The command that removes an application, or hands it over."""
-    return f"lockflight -n {stack} {removal_arguments(application, environment, options, raises_change=raises_change)}"
-
-
-def removal_arguments(
-    application: str, environment: str, options: RemovalOptions | None, *, raises_change: bool
-) -> str:
-    """That command without the program and its global options."""
     for_change = " --reason WHY --assessment RISK --security-impact IMPACT" if raises_change else ""
-    return f"remove {application} --env {environment}{for_change}{removal_flags(options)}"
+    return f"lockflight -n {stack} remove {application} --env {environment}{for_change}{removal_flags(options)}"
 
 
 def removal_flags(options: RemovalOptions | None) -> str:

@@ -317,8 +317,7 @@ def _until_removed(
     request, what = inputs.request, f"the copy of {n.application}" if dependent.left_in else n.application
     incident = inputs.change.spec.incident if inputs.change is not None and inputs.change.is_emergency else None
     is_controlled = inputs.effective.spec.change_control is not None
-    removal = dependent.removal(request.environment, incident.id if incident else None, raises_change=is_controlled)
-    command = f"lockflight -n {request.stack} {removal}"
+    command = dependent.removal(request.environment, incident.id if incident else None, raises_change=is_controlled)
     first = team_repairs(request, f"first remove {what}, which requires it", command)
     coming = next((name for name, each in n.pending_releases if each is dependent.release), None)
     if coming and dependent.release is not n.release and not dependent.left_in:

@@ -204,7 +204,7 @@ def _without_order(
     for each in _broken(release, before, group)[:1]:
         message += f"; {each.describe(request.environment)}"
         if each.left_in:
-            command = f"lockflight -n {request.stack} {each.removal(request.environment, None, raises_change=True)}"
+            command = each.removal(request.environment, raises_change=True)
             step = team_repairs(request, f"first remove the copy of {each.application}", command)
     return _polled(reasons.COMPANIONS_WITHOUT_ORDER, message, step, now)
 

@@ -13,7 +13,7 @@ from lockflight.api.common import grouped
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.common.commands import removal_arguments
+from lockflight.policy.common.commands import removal_flags, remove_command
 from lockflight.policy.releases.versions import in_version_range, version_order
 
 
@@ -51,11 +51,13 @@ class Dependent(NamedTuple):
         where = f"a copy of {name} still runs in {self.left_in}" if self.left_in else runs
         return f"{where} and requires {self.needs} {required_version(self.release, self.needs)}"
 
-    def removal(self, environment: str, incident: str | None, *, raises_change: bool) -> str:
-        """The arguments of the command that removes it. In an ``incident``, a normal change would take too long."""
-        copy = RemovalOptions(left_in=self.left_in) if self.left_in else None
-        arguments = removal_arguments(self.application, environment, copy, raises_change=raises_change and not incident)
-        return f"emergency {arguments} --incident {shlex.quote(incident)}" if incident else arguments
+    def removal(self, environment: str, incident: str | None = None, *, raises_change: bool) -> str:
+        """The command that removes it. In an ``incident``, a normal change would take too long."""
+        stack, copy = self.release.metadata.namespace, RemovalOptions(left_in=self.left_in) if self.left_in else None
+        if incident is None:
+            return remove_command(stack, self.application, environment, copy, raises_change=raises_change)
+        name, number, flags = self.application, shlex.quote(incident), removal_flags(copy)
+        return f"lockflight -n {stack} emergency remove {name} --env {environment} --incident {number}{flags}"
 
 
 def dependents_in(

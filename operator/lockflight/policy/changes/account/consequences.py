@@ -200,13 +200,13 @@ class _Target:
     def _found(self, kind: Kind, message: str, command: str | None = None, release: str | None = None) -> Consequence:
         return _consequence(kind, self.around.stack, self.order.environment, message, command, release)
 
-    def _same_for(self, application: str, environment: str) -> str:
-        """Return the command that orders the same rollback or removal for another application or environment."""
-        order, place = self.order, f"{application} --env {environment}"
-        verb = "remove" if order.action is Action.REMOVE and not order.uninstalls else "rollback"
+    def _same_for(self, application: str, environment: str, left_in: str | None = None) -> str:
+        """Return the command that orders the same for another application or environment, or removes a copy."""
+        order, place = self.order, f"{application} --env {environment}" + (f" --left-in {left_in}" if left_in else "")
+        verb = "remove" if left_in or (order.action is Action.REMOVE and not order.uninstalls) else "rollback"
         if order.is_emergency:
             return self.around.command(f"emergency {verb} {place} --incident {shlex.quote(order.incident)}")
-        options = f" --assessment RISK{removal_flags(order.removal)}" if verb == "remove" else ""
+        options = f" --assessment RISK{removal_flags(None if left_in else order.removal)}" if verb == "remove" else ""
         return self.around.command(f"{verb} {place} --reason WHY{options}")
 
     def _releases_running(self, application: str) -> list[Release]:
@@ -232,10 +232,7 @@ class _Target:
             command, release = self._same_for(each.application, name), each.release.metadata.name
             mended, instead = "rolled back", ", or get a release that can"
             if each.left_in:
-                is_controlled = self.effective.spec.change_control is not None
-                incident = order.incident if order.is_emergency else None
-                command = self.around.command(each.removal(name, incident, raises_change=is_controlled))
-                mended, instead = "removed", ""
+                command, mended, instead = self._same_for(each.application, name, each.left_in), "removed", ""
             effect = f"{cause} breaks it, unless it is {mended} first"
             if not (order.result or order.uninstalls):
                 effect = f"it cannot run without it, and has to go first{instead}"
