@@ -454,6 +454,29 @@ async def test_an_opening_is_emergency_access_if_its_activity_was_decided_during
     assert "emergency access: by ines" in finding
 
 
+@pytest.mark.parametrize("is_declared_later", [False, True])
+async def test_an_opening_during_a_freeze_is_emergency_access_also_if_it_is_found_afterward(
+    production, is_declared_later
+):
+    await production.plan_activity()
+    world, now = production.world, production.world.clock.now()
+    times = {"start": f"{now:%Y-%m-%dT%H:%M:%S}", "end": f"{now + timedelta(minutes=30):%Y-%m-%dT%H:%M:%S}"}
+    freeze = {"reason": "stop", "timeZone": "UTC", **times}
+    if not is_declared_later:
+        await world.create("FreezeWindow", "stop", freeze)
+        await world.settle()
+    world.clock.advance(timedelta(minutes=5))
+    production.work_unseen("repair", change="repair")
+    if is_declared_later:
+        await world.create("FreezeWindow", "stop", freeze)
+    world.clock.advance(timedelta(minutes=30))
+    noted = world.cluster.namespaces[TARGET]
+    world.cluster.namespaces[TARGET] = replace(noted, guard_changed="")
+    await world.restart(down_since=now + timedelta(minutes=1))
+    await production.change_namespace(guard_changed=noted.guard_changed)
+    assert len(production.unauthorized()) == (0 if is_declared_later else 1)
+
+
 async def test_the_guard_closes_with_its_activity_while_nothing_can_be_recorded(production):
     await production.plan_activity()
     world = production.world

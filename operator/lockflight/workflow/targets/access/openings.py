@@ -5,7 +5,9 @@ of a change. An "activity" is an approved change for manual work, whose writes a
 """
 
 from collections.abc import Collection, Sequence
+from datetime import datetime
 
+from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
@@ -25,10 +27,13 @@ from lockflight.policy.changes.openings import (
 )
 from lockflight.policy.changes.unauthorized import UnauthorizedWrite, continued_finding
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.gates import evaluate_one
+from lockflight.policy.promotions.gate_input import with_objects
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace, closed_sessions
 from lockflight.policy.targets.drift.field_managers import written_at
 from lockflight.policy.targets.drift.manifest_comparison import Difference
+from lockflight.workflow.changes.authorized import gather_targets
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
@@ -67,7 +72,18 @@ async def covering_activity(
     is_unwatched = bool(outage and session.since and outage.since <= session.since <= outage.until)
     if not isinstance(change, ChangeRequest):
         return None
-    return change if covered_opening(change, environment, namespace, session, is_unwatched=is_unwatched) else None
+    is_covered = covered_opening(change, environment, namespace, session, is_unwatched=is_unwatched)
+    return change if is_covered and not await _was_frozen(deps, change, environment, session.since) else None
+
+
+async def _was_frozen(deps: Deps, change: ChangeRequest, environment: Environment, at: datetime | None) -> bool:
+    """Whether a freeze stopped the activity at that time. Its status only says whether one does now."""
+    for each in await gather_targets(deps, change) or ():
+        if at is not None and each.request.environment == environment.metadata.name:
+            declared = tuple(row for row in each.objects.freezes if (row.metadata.creation_timestamp or at) <= at)
+            if evaluate_one(reasons.FREEZE, with_objects(each, freezes=declared), at).reason == reasons.FREEZE_ACTIVE:
+                return True
+    return False
 
 
 async def note_end(deps: Deps, stack: str, namespace: str, session: BreakGlassSession) -> bool:
