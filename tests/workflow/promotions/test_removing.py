@@ -62,21 +62,24 @@ async def deployed(world: World, *versions: str) -> None:
         await world.advance(minutes=1)
 
 
-@pytest.mark.parametrize("deleted", [["1.1.0", "2.1.0"], ["1.1.0", "remove", "2.0.0", "2.1.0"]])
-async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, deleted: list[str]) -> None:
+@pytest.mark.parametrize("is_outdated", [False, True], ids=["status of today", "status of 0.5.0"])
+async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, is_outdated: bool) -> None:
     await runs(fake)
     await fake.edit("Environment", "integration", **DETECT)
     await deployed(fake, "1.1.0", "1.2.0")
     await removal(fake, "payments-1.2.0")
     await fake.advance(minutes=1)
     await deployed(fake, "2.0.0", "2.1.0")
-    for name in deleted:
+    environment = await fake.raw("Environment", "integration")
+    (row,) = environment["status"]["targets"]
+    assert [each["revision"] for each in row["revisions"]] == [2, 2]
+    if is_outdated:
+        row = row | {"revisions": [each | {"revision": 3} for each in row["revisions"]]}
+        fake.cluster.put(environment | {"status": environment["status"] | {"targets": [row]}})
+    for name in ("1.1.0", "2.1.0"):
         await fake.delete("Promotion", name)
-    await fake.settle()
-    (row,) = (await fake.status("Environment", "integration"))["targets"]
     await deployed(fake, "2.2.0")
     assert await fake.phase("2.2.0") == "Succeeded"
-    assert [each["revision"] for each in row["revisions"]] == [2, 2]
 
 
 async def test_a_removed_application_can_be_deployed_again(world: World) -> None:

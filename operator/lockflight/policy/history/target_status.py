@@ -222,8 +222,11 @@ def baselines(
             older.append((newest, last_promoted[name]))
             continue
         labeled = [r for r in history if r.promotion_uid]
+        # The first revision with the labels of the running deployment is its own, even if the status has lost count.
+        own = [r for r in labeled if shown is not None and r.promotion_uid == shown.promotion_uid][:1]
+        recorded = [r for r in labeled if r.revision in promoted.get(name, ()) or r in own]
         # If its promotions were deleted, use the newest revision that Lockflight made.
-        last_promoted_revision = ([r for r in labeled if r.revision in promoted.get(name, ())] or labeled)[-1]
+        last_promoted_revision = (recorded or labeled)[-1]
         if name in replacing and newest == last_promoted_revision:
             unfinished.append(name)
         elif settled_revision(history, name) is not None:
