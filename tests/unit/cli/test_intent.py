@@ -102,7 +102,7 @@ READ = {
     "drift accept": "--env --change --digest",
     "drift revert": "--env",
     "emergency deploy": f"{OF_INCIDENT} {CONTENT}",
-    "emergency remove": OF_INCIDENT,
+    "emergency remove": f"{OF_INCIDENT} --left-in",
     "emergency rollback": f"{OF_INCIDENT} --to --current-values --earlier-secrets",
     "freeze lift": "--reason",
     "guard close": "--hub-context",

@@ -18,6 +18,7 @@ from lockflight.policy.common.yaml import Budget, YamlError, read_document, read
         ("2026-12-01", "2026-12-01"),
         ("2026-12-01T09:00:00Z", "2026-12-01T09:00:00Z"),
         ("12:30:45", "12:30:45"),
+        ('"a \u2028 b"', "a\u2028b"),
         ("1e3", 1000),
         ("1.50", 1.5),
         ("1.0", 1),
@@ -98,7 +99,10 @@ def test_ambiguous_yaml_is_refused_with_its_line(text: str, problem: str) -> Non
     assert refused.value.line in (2, 3)
 
 
-PRINTABLE = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"], exclude_characters="\ufffe\uffff"))
+PRINTABLE = st.text(
+    st.characters(codec="utf-8", exclude_categories=["Cc", "Cs", "Zl", "Zp"], exclude_characters="\ufffe\uffff")
+)
+"""Without the separators of lines and paragraphs, around which YAML drops spaces."""
 
 
 @given(
