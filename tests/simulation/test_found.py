@@ -240,6 +240,13 @@ HISTORIES = {
         step("release", version="1.0.0"),
         *promoted("1.0.0", "first", strategy="Uninstall"),
     ),
+    "the operator is killed after it has uninstalled an aborted installation": (
+        Rules(metrics=True),
+        step("release", version="1.0.0"),
+        *promoted("1.0.0", "first", strategy="Uninstall"),
+        Step("crash", {"at": 1, "kind": "before"}, within="Deploying"),
+        step("abort", promotion="first"),
+    ),
     "a ticket is rejected between two components": (
         Rules(tickets=True),
         Step("decide", {"change": "chg-first", "person": "alice", "word": "Rejected"}, within="Deploying"),

@@ -15,7 +15,6 @@ from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
 from lockflight.policy.history.way_back import changed_setting
 from lockflight.policy.plans.model import short_digest
-from lockflight.policy.promotions.progress import LEFT_IN_PLACE
 
 _MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""
@@ -193,7 +192,7 @@ def _begun_components(failed: Deployment) -> tuple[RunningComponent, ...]:
 def _was_backed_out(deployment: Deployment) -> bool:
     """Whether the deployment was taken back. After an abort, it may have been left in place, or failed to go back."""
     components = deployment.promotion.status.components if deployment.promotion else ()
-    is_stuck = deployment.remediation == "Uninstall" and any(each.state in LEFT_IN_PLACE for each in components)
+    is_stuck = deployment.remediation == "Uninstall" and any(each.state == "Failed" for each in components)
     stays = deployment.phase is Phase.ABORTED and (deployment.remediation in (None, "Hold") or is_stuck)
     return deployment.phase in _REVERTED_PHASES and deployment.verified_at is None and not stays
 

@@ -21,8 +21,6 @@ from lockflight.api.promotion import (
 )
 
 DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
-LEFT_IN_PLACE: Final = ("Deployed", "Failed", "Aborted")
-"""The states of a component that a back-out has not taken back."""
 DEPLOYED_AND_WAITING: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
@@ -50,7 +48,7 @@ def has_left_changes(promotion: Promotion) -> bool:
         return True
     if status.execution.remediation in ("Rollback", "Uninstall"):
         # A back-out can fail.
-        return any(component.state in LEFT_IN_PLACE for component in status.components)
+        return any(component.state in ("Deployed", "Failed", "Aborted") for component in status.components)
     return status.execution.remediation != "None"
 
 

@@ -315,6 +315,9 @@ async def _remediate_components(run: Run, remediation: Remediation, kept: list[s
         if remediation in _HELM_REMEDIATIONS and last_revision is not None:
             problem = await _remediate_component(run, row, last_revision, kept)
             problems += [problem] if problem else []
+        elif remediation in _HELM_REMEDIATIONS and row.revision and not row.previous_revision:
+            # Another process has uninstalled it, and was stopped before it could write that.
+            run.note(row.name, "RolledBack", revision=0, message="")
     return problems
 
 
