@@ -78,6 +78,15 @@ async def test_all_obstacles_are_named_before_the_approval(world: FakeWorld, pro
     assert said["production: freeze payments/stop (stop) until it is lifted"][0] == "It cannot be overridden."
 
 
+async def test_an_obstacle_that_only_follows_from_another_gives_no_advice(world: FakeWorld) -> None:
+    untested = await world.release("1.1.0")
+    await world.emergency("chg-77", untested)
+    await world.promote(untested, "production", changeRequestRef={"name": "chg-77"})
+    said = {each.gate: each.message for each in (await settled(world)).status.obstacles}
+    assert "lockflight" in said["Order"]
+    assert said["Artifacts"].endswith("see gate Order")
+
+
 async def test_every_channel_tells_the_approver(world: FakeWorld) -> None:
     company_freeze(world, override=OVERRIDE)
     items = tuple(requests_of(await raised(world)))

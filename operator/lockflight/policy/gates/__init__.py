@@ -114,7 +114,7 @@ def _in_turn(s: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime)
 
 def evaluate_as_approved(s: PartialInput, now: datetime) -> tuple[NamedVerdict, ...]:
     """Like ``evaluate_all``, but an emergency skips gates as if it were approved. Only for showing, never to decide."""
-    return _evaluate_clusters(s, now, assume_approval=True)
+    return without_consequences(_evaluate_clusters(s, now, assume_approval=True))
 
 
 def _evaluate_clusters(s: PartialInput, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
