@@ -95,6 +95,8 @@ class Connection:
         self, method: str, path: str, headers: Mapping[str, str], body: bytes | None, proof: Proof
     ) -> urllib3.BaseHTTPResponse:
         sent = urllib3.HTTPHeaderDict(headers)
+        if self._credentials.context.allows_compression:
+            sent["Accept-Encoding"] = "gzip"
         added = [] if "Impersonate-User" in sent else list(self._credentials.context.impersonation)
         if proof.authorization:
             sent.discard("Authorization")

@@ -1,6 +1,7 @@
 """The command, the pages, the operator, and its watches show a server on loopback what the real kubectl shows it."""
 
 import base64
+import gzip
 import json
 import ssl
 import subprocess
@@ -49,6 +50,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         status, headers, answer = self.provider(body) if self.path.startswith("/idp") else self.api()
+        self.server.is_compressed = "gzip" in self.headers.get("Accept-Encoding", "")
+        if self.server.is_compressed:
+            headers, answer = {**headers, "Content-Encoding": "gzip"}, gzip.compress(answer)
         self.send_response(status)
         for name, value in {"Content-Type": "application/json", "Content-Length": len(answer), **headers}.items():
             self.send_header(name, value)
@@ -207,6 +211,14 @@ async def test_a_redirect_takes_the_credentials_of_a_watch_nowhere(api, tmp_path
             await api.shown_by("watches")
         portal.shutdown()
     assert (api.seen, portal.seen) == ([{"authorization=Bearer t"}], [])
+
+
+@everybody
+@pytest.mark.parametrize("is_disabled", [False, True])
+async def test_answers_are_compressed_unless_the_kubeconfig_says_otherwise(api, who, is_disabled):
+    api.configure({"token": "t"}, {"disable-compression": is_disabled})
+    await api.shown_by(who)
+    assert api.is_compressed != is_disabled
 
 
 @everybody
