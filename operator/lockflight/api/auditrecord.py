@@ -202,6 +202,10 @@ class AuditRecord(Schema):
     metadata: Meta
     spec: AuditRecordSpec
 
+    def as_written(self) -> Mapping[str, Any]:
+        """Like ``dump``, but faster. Only for a record that was read from JSON."""
+        return self.dump({"api_version", "kind", "metadata"}) | {"spec": self.spec.as_written()}
+
 
 def record_name(stack: str, sequence: int) -> str:
     """The name of the record at that position in a stack's chain."""

@@ -3,7 +3,7 @@
 import tempfile
 import threading
 import weakref
-import zlib
+from compression import zstd
 from typing import Final
 
 from lockflight.memory import MIB
@@ -23,7 +23,7 @@ class Spool:
 
     def put(self, content: bytes) -> int:
         """Store a piece, and return its place. Raises OSError."""
-        packed = zlib.compress(content, 1)
+        packed = zstd.compress(content, 1)
         with self._lock:
             place = self._file.seek(self._size)
             self._size += self._file.write(len(packed).to_bytes(_LENGTH_BYTES) + packed)
@@ -34,4 +34,4 @@ class Spool:
         with self._lock:
             self._file.seek(place)
             packed = self._file.read(int.from_bytes(self._file.read(_LENGTH_BYTES)))
-        return zlib.decompress(packed)
+        return zstd.decompress(packed)

@@ -38,7 +38,7 @@ def joined_records(
         if sequence not in by_sequence:
             # Only the cluster can say which losses were accepted.
             yield record if sequence < last_sequence else without_losses(record)
-        elif record.spec.dump() != by_sequence[sequence].spec.dump():
+        elif record.spec.as_written() != by_sequence[sequence].spec.as_written():
             message = f"the record in the archive differs and has hash {record.spec.hash}"
             findings.append(Finding(Flaw.EDITED, record.metadata.name, message))
     yield from (by_sequence[sequence] for sequence in remaining)

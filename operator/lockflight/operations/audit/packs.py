@@ -43,7 +43,7 @@ from lockflight.operations.audit.pack_tables import (
     unlisted_starts,
 )
 from lockflight.operations.audit.pruned import PrunedFiles, described_changes
-from lockflight.operations.audit.record_spool import using_temporary_files
+from lockflight.operations.audit.record_spool import using_temporary_files, whole
 from lockflight.operations.audit.reports import CustodyReport, check_trail, read_custody, survey_trail
 from lockflight.operations.audit.signed_documents import OpenRegistries, collect_documents
 from lockflight.operations.audit.trail import Trail, chosen_stacks, read_trail, stacks
@@ -105,6 +105,10 @@ class Pack:
                 places.append(self._spool.put(piece))
         self.sums[name], self._places[name] = (size, digest.hexdigest()), places
 
+    def add_objects(self, stack: str, objects: Iterable[Mapping[str, Any]]) -> None:
+        """Add the file with a stack's objects, without their secret values. Raises CliError."""
+        self.add(audit.objects_file(stack), audit.json_lines(map(mask_secrets, objects)))
+
     def pieces(self, name: str) -> Iterator[bytes]:
         """Return the content of a file in pieces."""
         return map(self._spool.get, self._places[name])
@@ -155,8 +159,7 @@ def pack_whole_chains(
     names, choice = [stack for stack in pack.chains if stack != root], about_tier(WHOLE_TRAIL.tier)
     gaps: list[_Remark] = []
     for stack in names:
-        objects = _objects(app, PrunedFiles(stack, chains[stack], archive), None, gaps)
-        pack.add(audit.objects_file(stack), audit.json_lines(objects))
+        pack.add_objects(stack, _objects(app, PrunedFiles(stack, chains[stack], archive), None, gaps))
     of_stacks = [record for stack in names for record in chosen(chains[stack], choice)]
     custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()), trail.missing)
     documents, about_documents = _signed_documents(custody, archive, registries)
@@ -201,7 +204,7 @@ def pack_period(  # noqa: PLR0913
     gaps: list[_Remark] = []
     for stack in (each for each in chains if each != root):
         objects = _objects_of_changes(app, PrunedFiles(stack, chains[stack], archive), report, subjects, gaps)
-        pack.add(audit.objects_file(stack), audit.json_lines(objects))
+        pack.add_objects(stack, objects)
     contents = [f"- {stack}: {_extent(part)}" for stack, part in sorted(pack.chains.items())]
     remarks = [*gaps, *about_documents]
     pack.warnings = [each.text for each in remarks if each.is_warning]
@@ -297,7 +300,7 @@ def _completed(
     for name, content in files.items():
         pack.add(name, [content])
     for stack, chain in pack.chains.items():
-        pack.add(audit.records_file(stack), audit.json_lines(record.dump() for record in chain))
+        pack.add(audit.records_file(stack), audit.json_lines(whole(record).as_written() for record in chain))
     pack.add(audit.MANIFEST, [audit.manifest_of(pack.chains, pack.sums, now, scope.data() if scope else None, tables)])
     return pack
 
@@ -363,7 +366,7 @@ def _objects(
         for item in app.api.stream(kind, files.stack):
             uids.add(_uid(item))
             names.add((kind.name, item["metadata"]["name"]))
-            yield mask_secrets({"kind": kind.name, **item})
+            yield {"kind": kind.name, **item}
 
     def needed_in(entry: PrunedEntry) -> set[Named]:
         return names_in(entry) if needed is None else names_in(entry) & needed
@@ -378,7 +381,7 @@ def _objects(
         if each.metadata.uid not in uids and not (each.kind == RELEASE.name and key in names):
             uids.add(each.metadata.uid)
             names.add(key)
-            yield mask_secrets(each.dump())
+            yield each.dump()
     deleted = [
         each
         for each in last_descriptions(files.records, files.stack)

@@ -39,7 +39,7 @@ class RecordSpool:
         spool = self._spool = Spool()
         self._size = 0
         self.facts = lru_cache(_RECENT)(lambda place: next(_unpacked(spool.get(place))))
-        self.load = lru_cache(_RECENT)(lambda place: [*_unpacked(spool.get(place))][-1])
+        self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate([*_unpacked(spool.get(place))][-1]))
 
     def put(self, record: AuditRecord) -> AuditRecord:
         """Return the record, or a stand-in that reads like it, and that ``whole`` turns back. Raises CliError."""
@@ -52,10 +52,13 @@ class RecordSpool:
 
 
 def _packed(record: AuditRecord) -> bytes:
-    """The facts come first, because most readers need nothing else. The record then only refers to them."""
+    """The facts come first, because most readers need nothing else. The record then only refers to them.
+
+    Pickling its fields, and validating them again, is faster than pickling its models.
+    """
     pickler = pickle.Pickler(content := io.BytesIO())
     pickler.dump(record.spec.facts)
-    pickler.dump(record)
+    pickler.dump({"metadata": vars(record.metadata), "spec": record.spec.as_written()})
     return content.getvalue()
 
 
@@ -103,7 +106,7 @@ class _ShelvedSpec:
         return cast("dict[str, Any]", self._record_spool.facts(self._place))
 
     def load(self) -> AuditRecord:
-        return cast("AuditRecord", self._record_spool.load(self._place))
+        return self._record_spool.load(self._place)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.load().spec, name)

@@ -14,8 +14,6 @@ from datetime import datetime
 from itertools import takewhile
 from typing import Any, Final
 
-import rfc8785
-
 from lockflight.api.auditrecord import (
     LINK_ACTIONS,
     AuditAction,
@@ -42,6 +40,7 @@ from lockflight.policy.audit.facts import LOST_KEY, UnreadableRecordError
 from lockflight.policy.audit.losses import AcceptedGaps, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY
+from lockflight.policy.common.digests import canonical_json
 
 MOST_KEPT: Final = 16_384
 """The number of identities in an Archived record: about half a megabyte, which fits into etcd."""
@@ -185,7 +184,7 @@ def record_line(record: AuditRecord) -> bytes:
         "metadata": {"name": record.metadata.name, "namespace": record.metadata.namespace},
         "spec": record.spec.dump(),
     }
-    return rfc8785.dumps(fields) + b"\n"
+    return canonical_json(fields) + b"\n"
 
 
 def read_record(name: str, content: bytes) -> AuditRecord:
