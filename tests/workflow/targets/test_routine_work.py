@@ -17,6 +17,7 @@ from lockflight.policy.targets.access.selftest import AdmissionStatus
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.routine import job_problem
 from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.ports.operator import Outage
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.targets.access import selftest
 from lockflight.workflow.targets.drift.compare import compare_namespace
@@ -475,6 +476,66 @@ async def test_an_opening_during_a_freeze_is_emergency_access_also_if_it_is_foun
     await world.restart(down_since=now + timedelta(minutes=1))
     await production.change_namespace(guard_changed=noted.guard_changed)
     assert len(production.unauthorized()) == (0 if is_declared_later else 1)
+
+
+def freeze_for(world, minutes):
+    start = world.clock.now() + timedelta(minutes=2)
+    times = {"start": start, "end": start + timedelta(minutes=minutes)}
+    return {"reason": "stop", "timeZone": "UTC", **{key: f"{time:%Y-%m-%dT%H:%M:%S}" for key, time in times.items()}}
+
+
+@pytest.mark.parametrize("is_found_first", [False, True], ids=["change first", "namespace first"])
+@pytest.mark.parametrize("end", ["lifted", "shortened", "narrowed", "deleted", "declared and lifted"])
+async def test_an_opening_during_a_freeze_is_emergency_access_also_if_that_is_taken_back_in_the_outage(
+    production, end, is_found_first
+):
+    await production.plan_activity()
+    world, down_since = production.world, production.world.clock.now()
+    if end == "declared and lifted":
+        world.clock.advance(timedelta(minutes=1))
+    short = freeze_for(world, 1)["end"]
+    await world.create("FreezeWindow", "stop", freeze_for(world, 120))
+    if end != "declared and lifted":
+        await world.settle()
+    world.clock.advance(timedelta(minutes=5))
+    production.work_unseen("repair", change="repair")
+    edits = {"shortened": {"end": short}, "narrowed": {"environments": {"tiers": ["UAT"]}}}
+    if end == "deleted":
+        await world.delete("FreezeWindow", "stop")
+    else:
+        await world.edit("FreezeWindow", "stop", **edits.get(end, {"lift": {"reason": "over"}}))
+    noted = world.cluster.namespaces[TARGET]
+    world.cluster.namespaces[TARGET] = replace(noted, guard_changed="")
+    if is_found_first:
+        world.process = world.start()
+        world.process.deps.leadership.outage = Outage(down_since, world.clock.now())
+        await world.watch()
+    else:
+        await world.restart(down_since=down_since)
+    await production.change_namespace(guard_changed=noted.guard_changed)
+    (finding,) = production.unauthorized()
+    assert "emergency access: by ines" in finding
+    assert not (await world.status("ChangeRequest", "repair")).get("openings")
+
+
+@pytest.mark.parametrize("is_unwatched", [False, True])
+async def test_an_activity_covers_an_opening_right_after_a_freeze_was_lifted(production, is_unwatched):
+    await production.plan_activity()
+    world = production.world
+    await world.create("FreezeWindow", "stop", freeze_for(world, 120))
+    await world.advance(minutes=5, milliseconds=500)
+    await world.edit("FreezeWindow", "stop", lift={"reason": "over"})
+    await world.settle()
+    if is_unwatched:
+        down_since = world.clock.now()
+        world.clock.advance(timedelta(minutes=5))
+        production.work_unseen("repair", change="repair")
+        await world.restart(down_since=down_since)
+        await production.reconcile()
+    else:
+        await production.open_guard("repair")
+    assert production.unauthorized() == []
+    assert len((await world.status("ChangeRequest", "repair"))["openings"]) == 1
 
 
 async def test_the_guard_closes_with_its_activity_while_nothing_can_be_recorded(production):

@@ -32,6 +32,16 @@ def is_lifted(freeze: FreezeWindow) -> bool:
     return freeze.spec.lift is not None and (freeze.spec.override is None or freeze.status.lifted_at is not None)
 
 
+def freezes_as_of(freezes: Iterable[FreezeWindow], at: datetime, last_seen: datetime) -> tuple[FreezeWindow, ...]:
+    """The freezes that existed at that time. One that is newer than ``last_seen`` may have been lifted only later."""
+    declared = [(each, each.metadata.creation_timestamp or last_seen) for each in freezes]
+    return tuple(
+        each.with_fields(spec=each.spec.with_fields(lift=None)) if each.spec.lift and created > last_seen else each
+        for each, created in declared
+        if created <= at
+    )
+
+
 def approvals_to_lift(freeze: FreezeWindow) -> tuple[RoleCount, ...]:
     """The approvals that are needed to lift the freeze; empty if none are."""
     override, pending = freeze.spec.override, freeze.spec.lift is not None and freeze.status.lifted_at is None
@@ -296,13 +306,36 @@ def freezes_in_schedule(
                 freeze=time.name,
                 reason=time.freeze.spec.reason[:256],
                 environment=target.environment,
-                start=time.span.start,
+                # A freeze that is declared during the schedule has not held the change before that.
+                start=_declared_during(time, period) or time.span.start,
                 end=time.span.end if time.span.end < FOREVER else None,
                 closes_schedule=closed,
             )
             for time in times
         ]
     return tuple(dict.fromkeys(sorted(rows, key=lambda row: (row.start, row.freeze, row.environment))))
+
+
+def _declared_during(time: FreezeTime, period: Span) -> datetime | None:
+    created = time.freeze.metadata.creation_timestamp
+    return min(created, time.span.end) if created and created > max(period.start, time.span.start) else None
+
+
+def with_past_freezes(
+    change: ChangeRequest, rows: Sequence[FreezeInSchedule], now: datetime
+) -> tuple[FreezeInSchedule, ...]:
+    """Add to ``rows`` the times for which freezes have held an activity until they were lifted, edited, or deleted.
+
+    An opening of the guard that is found late is judged by them.
+    """
+    kept, schedule = list(rows), change.spec.schedule
+    for old in change.status.freezes if change.spec.activity else ():
+        end = min(old.end or now, now)
+        same = (each for each in kept if (each.freeze, each.environment) == (old.freeze, old.environment))
+        is_listed = any(each.start <= old.start and end <= (each.end or end) for each in same)
+        if schedule and not is_listed and max(old.start, schedule.start) < min(end, schedule.end):
+            kept.append(old.with_fields(end=end, closes_schedule=False))
+    return tuple(kept)
 
 
 def _applying(

@@ -16,6 +16,7 @@ from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest, find
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_OPENINGS, Opening, Write
 from lockflight.policy.approvals.counted import had_approvals_at
+from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.unauthorized import finding_of
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
@@ -74,7 +75,11 @@ def covered_opening(
     later = (entry for index, entry in status.decisions.items() if index not in seen)
     if since < schedule.start - _CLOCK_SKEW or (is_unwatched and any(each.decision != "Approved" for each in later)):
         return False
-    if changed_at <= since + (_CLOCK_SKEW if is_authorized and not is_unwatched else timedelta()):
+    skew = timedelta() if is_unwatched else _CLOCK_SKEW
+    freezes = (each for each in status.freezes if each.environment == environment.metadata.name)
+    if any(each.start <= since < (each.end or FOREVER) - skew for each in freezes):
+        return False
+    if changed_at <= since + (skew if is_authorized else timedelta()):
         return is_authorized
     if not seen or not had_approvals_at(change, since):
         return False

@@ -12,7 +12,7 @@ from datetime import datetime
 from functools import cache, partial
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, FreezeInSchedule, Schedule, Use
+from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, Schedule, Use
 from lockflight.api.common import ChangeType, Tier, shown
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
@@ -26,7 +26,7 @@ from lockflight.policy.approvals.decisions import change_approvals, pattern_appr
 from lockflight.policy.approvals.pauses import with_inherited_pauses
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freeze_overrides import change_is_exempt, freezes_to_override, target_in
-from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
+from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods, with_past_freezes
 from lockflight.policy.calendar.unplaced import stand_ins_for
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.adverse_events import standard_objection, with_voiding_events
@@ -321,15 +321,16 @@ def _with_surroundings(
     if release is not None and not change.spec.removes:
         environments = tuple(deps.store.list(Environment, change.metadata.namespace))
         missed = lower_environments_not_passed(release, change.spec.environments, environments)
-    scheduled = change
+    scheduled, now = change, deps.clock.now()
     if change.spec.schedule is None and train is not None and train.start < train.end:
         window = Schedule(start=train.start, end=train.end)
         scheduled = change.with_fields(spec=change.spec.with_fields(schedule=window))
     targets = _targets_with_freezes(deps, scheduled, release, effective_environments)
+    freezes = freezes_in_schedule(scheduled, targets, partial(_is_exempt, change, effective_environments))
     status = change.status.with_fields(
         not_passed=", ".join(missed)[:1024] or None,
-        freezes=_freezes_in_schedule(scheduled, effective_environments, targets),
-        **_conflicts(deps, change, effective_environments, targets, deps.clock.now()),
+        freezes=change.status.freezes if change.status.used_by else with_past_freezes(change, freezes, now),
+        **_conflicts(deps, change, effective_environments, targets, now),
     )
     return change.with_fields(status=status)
 
@@ -422,15 +423,6 @@ def _targets_with_freezes(
         places = (target_in(environment, each) for each in rows)
         targets += [(each, (*freezes, *stand_ins_for(unplaced, each))) for each in places]
     return targets
-
-
-def _freezes_in_schedule(
-    change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment], targets: _Targets
-) -> tuple[FreezeInSchedule, ...]:
-    """The freezes that will hold the change during its schedule. Once it was used, they stay as they were."""
-    if change.spec.schedule is None or change.status.used_by:
-        return change.status.freezes if change.status.used_by else ()
-    return freezes_in_schedule(change, targets, partial(_is_exempt, change, effective_environments))
 
 
 def _is_exempt(

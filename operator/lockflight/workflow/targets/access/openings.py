@@ -5,7 +5,6 @@ of a change. An "activity" is an approved change for manual work, whose writes a
 """
 
 from collections.abc import Collection, Sequence
-from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
@@ -17,6 +16,7 @@ from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.policy.audit.events import GuardChanged
+from lockflight.policy.calendar.freezes import freezes_as_of
 from lockflight.policy.changes.openings import (
     covered_opening,
     has_times_of,
@@ -72,18 +72,15 @@ async def covering_activity(
     is_unwatched = bool(outage and session.since and outage.since <= session.since <= outage.until)
     if not isinstance(change, ChangeRequest):
         return None
-    is_covered = covered_opening(change, environment, namespace, session, is_unwatched=is_unwatched)
-    return change if is_covered and not await _was_frozen(deps, change, environment, session.since) else None
-
-
-async def _was_frozen(deps: Deps, change: ChangeRequest, environment: Environment, at: datetime | None) -> bool:
-    """Whether a freeze stopped the activity at that time. Its status only says whether one does now."""
+    if not covered_opening(change, environment, namespace, session, is_unwatched=is_unwatched):
+        return None
+    # The change's status lacks the freezes that were declared while no operator ran, and overrides that were pending.
     for each in await gather_targets(deps, change) or ():
-        if at is not None and each.request.environment == environment.metadata.name:
-            declared = tuple(row for row in each.objects.freezes if (row.metadata.creation_timestamp or at) <= at)
-            if evaluate_one(reasons.FREEZE, with_objects(each, freezes=declared), at).reason == reasons.FREEZE_ACTIVE:
-                return True
-    return False
+        if (at := session.since) and each.request.environment == environment.metadata.name:
+            freezes = freezes_as_of(each.objects.freezes, at, outage.since if outage and is_unwatched else at)
+            if evaluate_one(reasons.FREEZE, with_objects(each, freezes=freezes), at).reason == reasons.FREEZE_ACTIVE:
+                return None
+    return change
 
 
 async def note_end(deps: Deps, stack: str, namespace: str, session: BreakGlassSession) -> bool:
