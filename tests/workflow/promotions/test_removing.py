@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.workflow.played_once import played_once
-from tests.workflow.targets.test_drift import DETECT
+from tests.workflow.targets.test_drift import DETECT, drift, look
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld, World
 
 TWO: dict[str, dict[str, Any]] = {"api": {}, "web": {}}
@@ -62,8 +62,8 @@ async def deployed(world: World, *versions: str) -> None:
         await world.advance(minutes=1)
 
 
-@pytest.mark.parametrize("is_outdated", [False, True], ids=["status of today", "status of 0.5.0"])
-async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, is_outdated: bool) -> None:
+async def installed_anew(fake: FakeWorld, *, is_outdated: bool) -> None:
+    """Helm was at revision 3 before a removal, and is at 2 now. Version 0.5.0 has stored the highest number ever."""
     await runs(fake)
     await fake.edit("Environment", "integration", **DETECT)
     await deployed(fake, "1.1.0", "1.2.0")
@@ -76,10 +76,63 @@ async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, i
     if is_outdated:
         row = row | {"revisions": [each | {"revision": 3} for each in row["revisions"]]}
         fake.cluster.put(environment | {"status": environment["status"] | {"targets": [row]}})
+
+
+@pytest.mark.parametrize("is_outdated", [False, True], ids=["status of today", "status of 0.5.0"])
+async def test_revisions_from_before_a_removal_cause_no_drift(fake: FakeWorld, is_outdated: bool) -> None:
+    await installed_anew(fake, is_outdated=is_outdated)
     for name in ("1.1.0", "2.1.0"):
         await fake.delete("Promotion", name)
     await deployed(fake, "2.2.0")
     assert await fake.phase("2.2.0") == "Succeeded"
+
+
+async def upgrade_by_hand_is_drift(fake: FakeWorld) -> None:
+    await look(fake)
+    assert await drift(fake) == []
+    assert fake.helm.upgrade_by_hand(fake.target("integration"), "payments-api", replicaCount=9) == 3
+    await fake.advance(hours=1)
+    await look(fake)
+    (row,) = await drift(fake)
+    assert (row["state"], row["objects"][0]["name"]) == ("Drifted", "payments-api")
+
+
+@pytest.mark.parametrize("is_outdated", [False, True], ids=["status of today", "status of 0.5.0"])
+async def test_an_upgrade_by_hand_is_drift_although_a_deleted_promotion_had_its_number(
+    fake: FakeWorld, is_outdated: bool
+) -> None:
+    await installed_anew(fake, is_outdated=is_outdated)
+    for name in ("1.1.0", "1.2.0", "remove", "2.1.0"):
+        await fake.delete("Promotion", name)
+    await upgrade_by_hand_is_drift(fake)
+
+
+@pytest.mark.parametrize("deleted", [[], ["remove", "2.0.0", "2.1.0"]])
+async def test_an_upgrade_by_hand_is_drift_although_a_rollback_had_its_number_before_a_removal(
+    fake: FakeWorld, deleted: list[str]
+) -> None:
+    first = await runs(fake)
+    await fake.edit("Environment", "integration", **DETECT)
+    await deployed(fake, "1.1.0")
+    await fake.promote(first, "integration", name="back", action="Rollback")
+    await fake.advance(minutes=1)
+    assert await fake.phase(await removal(fake, first)) == "Succeeded"
+    await fake.advance(minutes=1)
+    await deployed(fake, "2.0.0", "2.1.0")
+    for name in deleted:
+        await fake.delete("Promotion", name)
+    await upgrade_by_hand_is_drift(fake)
+
+
+async def test_a_revert_of_drift_is_no_drift_after_a_stored_revision_was_corrected(fake: FakeWorld) -> None:
+    await installed_anew(fake, is_outdated=True)
+    await upgrade_by_hand_is_drift(fake)
+    await fake.edit("Environment", "integration", drift={"mode": "Correct"})
+    for _ in range(4):
+        await fake.advance(hours=1)
+        await look(fake)
+    (row,) = (await fake.status("Environment", "integration"))["targets"]
+    assert ([each["revision"] for each in row["revisions"]], await drift(fake)) == ([4, 2], [])
 
 
 async def test_a_removed_application_can_be_deployed_again(world: World) -> None:

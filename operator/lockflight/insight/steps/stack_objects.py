@@ -274,9 +274,7 @@ class StackObjects:
             of_application = [
                 r for r in stored if r.helm_release.startswith(f"{application}-") or r.helm_release in names
             ]
-            labeled = live_objects.without_labels_of_others(
-                self, self.stack, name, environment.cluster, of_application, address=target_namespace
-            )
+            labeled = live_objects.without_labels_of_others(self, self.stack, name, target_namespace, of_application)
             revisions = own_revisions(self, release, name, target_namespace, labeled)
             drift = live_objects.last_reported_drift(environment, application, revisions)
         upstream = {

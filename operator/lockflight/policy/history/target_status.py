@@ -18,7 +18,7 @@ from lockflight.policy.history.running_revisions import (
     revisions_in_order,
     settled_revision,
 )
-from lockflight.policy.history.targets import removes
+from lockflight.policy.history.targets import removes, with_newest_revisions
 from lockflight.policy.plans.model import DIGEST_VERSION, HelmStatus, Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases
 from lockflight.policy.promotions.progress import execution_start
@@ -48,15 +48,21 @@ class RevisionLedger:
     """Helm release and number of the revisions at which a promotion has failed."""
 
 
-def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetStatus]) -> RevisionLedger:
+def revision_ledger(promotions: Iterable[Promotion], targets: Sequence[TargetStatus]) -> RevisionLedger:
     """Build the ledger from the promotions into one environment and the targets in its status."""
     plans: dict[str, dict[int, str]] = {}
     contents: dict[tuple[str, int], str] = {}
-    uids, unrecorded = set(), set()
+    unrecorded = set()
+    newest = {(t.application, r.helm_release): (t.deployed_at, r.revision) for t in targets for r in t.revisions}
+
+    def is_gone(promotion: Promotion, helm_release: str, number: int) -> bool:
+        """Whether a later deployment has a lower number, because Helm has begun to count again."""
+        later, end = newest.get((promotion.application, helm_release)), promotion.status.finished_at
+        return later is not None and end is not None and end < later[0] and number > later[1]
+
     # Later promotions overwrite earlier ones, because Helm reuses numbers after a cluster is restored from a backup.
     in_order = in_start_order(tracked_promotions(promotions))
     for promotion in in_order:
-        uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
         is_rolling_back = not forward and promotion.status.is_executing
@@ -66,7 +72,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
                 # The operator was stopped while it rolled back, which creates the next revision.
                 plans.setdefault(component.helm_release, {})[component.revision + 1] = ""
         for component in promotion.status.components:
-            for number in component.numbers:
+            for number in (n for n in component.numbers if not is_gone(promotion, component.helm_release, n)):
                 numbers = plans.setdefault(component.helm_release, {})
                 numbers[number] = promotion.metadata.uid if forward and numbers.get(number) != "" else ""
                 if component.state != "Pending":
@@ -76,17 +82,25 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
                 contents[component.helm_release, component.revision] = component.contents
     # A promotion's previous revision was verified, so it stays in the ledger even if the promotion that made it is
     # gone.
-    for component in (c for p in in_order if p.spec.action is not Action.REMOVE for c in p.status.components):
-        if component.previous_revision:
-            plans.setdefault(component.helm_release, {}).setdefault(component.previous_revision, "")
-    shown = set()
-    for target in targets:
-        shown.add(target.promotion_uid)
-        for row in target.revisions:
-            plans.setdefault(row.helm_release, {}).setdefault(row.revision, "")
-    return RevisionLedger(
-        plans, contents, frozenset(uids), frozenset(unrecorded), frozenset(shown), failed=_failed_revisions(in_order)
-    )
+    components = ((p, c) for p in in_order if p.spec.action is not Action.REMOVE for c in p.status.components)
+    previous = ((p, c.helm_release, c.previous_revision) for p, c in components if c.previous_revision)
+    known = [(name, number) for p, name, number in previous if not is_gone(p, name, number)]
+    for name, number in (*known, *((r.helm_release, r.revision) for t in targets for r in t.revisions)):
+        plans.setdefault(name, {}).setdefault(number, "")
+    uids, shown = frozenset(p.metadata.uid for p in in_order), frozenset(t.promotion_uid for t in targets)
+    return RevisionLedger(plans, contents, uids, frozenset(unrecorded), shown, failed=_failed_revisions(in_order))
+
+
+def without_disproved_revisions(row: TargetStatus, revisions: Sequence[Revision]) -> TargetStatus:
+    """Lower the row's numbers to the newest of Lockflight's ``revisions``, so that nobody else's is taken for one.
+
+    Version 0.5.0 kept the numbers from before an uninstall. A storage without the row's deployment proves nothing.
+    """
+    if all(each.promotion_uid != row.promotion_uid for each in revisions):
+        return row
+    own = {name: r.revision for name, r in newest_of_each(r for r in revisions if r.promotion_uid).items()}
+    numbers = {r.helm_release: min(r.revision, own.get(r.helm_release, r.revision)) for r in row.revisions}
+    return with_newest_revisions(row, numbers)
 
 
 def _failed_revisions(in_order: Iterable[Promotion]) -> frozenset[tuple[str, int]]:

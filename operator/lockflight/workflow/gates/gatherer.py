@@ -637,7 +637,7 @@ async def _make_plan(
 def with_recorded_contents(deps: Deps, order: RollbackOrder, environment: Environment, target: str) -> RollbackOrder:
     """Add what Lockflight recorded of Helm's revisions to the rollback, so that edited ones are noticed."""
     meta, names = environment.metadata, (each.helm_release for each in order.history.revisions)
-    ledger = live_objects.recorded_revisions(deps, meta.namespace, meta.name, environment.cluster, names, target)
+    ledger = live_objects.recorded_revisions(deps, meta.namespace, meta.name, target, names)
     return replace(order, contents=ledger.contents)
 
 

@@ -274,7 +274,7 @@ async def test_labels_count_only_on_revisions_that_lockflight_made(objects: Any,
 def test_a_promotion_into_another_place_says_nothing_about_a_revision() -> None:
     def labels(*objects: Any) -> Any:
         deps = Installation(SHOWN, *objects).deps
-        return live_objects.without_labels_of_others(deps, b.STACK, "production", "", [b.revision(), b.revision(2)])
+        return live_objects.without_labels_of_others(deps, b.STACK, "production", TARGET, [b.revision(), b.revision(2)])
 
     assert labels(with_meta(without_components(), namespace="other")) == labels()
     assert [bool(each.promotion_uid) for each in labels()] == [True, False]
@@ -283,7 +283,7 @@ def test_a_promotion_into_another_place_says_nothing_about_a_revision() -> None:
         (without_components(), False),
     ):
         deps = Installation(PRODUCTION, elsewhere).deps
-        (revision,) = live_objects.without_labels_of_others(deps, b.STACK, "production", "", [b.revision()])
+        (revision,) = live_objects.without_labels_of_others(deps, b.STACK, "production", TARGET, [b.revision()])
         assert bool(revision.promotion_uid) == is_own
 
 

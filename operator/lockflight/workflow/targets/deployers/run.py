@@ -183,14 +183,8 @@ class Run:
 
     def contents_of(self, helm_release: str, revision: int) -> str:
         """The digest of what Helm stored when Lockflight created the revision; empty if none is recorded."""
-        ledger = recorded_revisions(
-            self.deps,
-            self.promotion.metadata.namespace,
-            self.promotion.spec.environment_ref.name,
-            cluster_of(self.namespace),
-            [helm_release],
-            self.namespace,
-        )
+        stack, environment = self.promotion.metadata.namespace, self.promotion.spec.environment_ref.name
+        ledger = recorded_revisions(self.deps, stack, environment, self.namespace, [helm_release])
         return ledger.contents.get((helm_release, revision), "")
 
     def component(self, helm_release: str) -> Component:

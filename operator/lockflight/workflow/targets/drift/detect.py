@@ -17,13 +17,15 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
 from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, UnauthorizedWrite, continued_finding, finding_outcome
 from lockflight.policy.gates.revert_decision import tries_may_reset
-from lockflight.policy.plans.model import PlanProblem, Ref
+from lockflight.policy.history.target_status import without_disproved_revisions
+from lockflight.policy.plans.model import PlanProblem, Ref, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.tightening import drift_interval, drift_mode
 from lockflight.policy.targets.drift.manifest_comparison import Difference, Drift, drift_status
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.history.passed_environments import current_targets
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import DriftCheck
 from lockflight.workflow.runtime.status import write_status
@@ -66,13 +68,14 @@ async def check_and_revert_drift(  # noqa: PLR0913
         if _is_due(deps, selected, effective, row):
             place = row.namespace, row.application
             with recording(row):
-                drift = await _find_drift(deps, selected, effective, row, live.get(place, {}))
+                drift, revisions = await _find_drift(deps, selected, effective, row, live.get(place, {}))
             if stamps is not None and work_stamp(deps, environment, row) != stamps[place]:
                 # A promotion has started meanwhile. The target is checked after it.
                 continue
             deps.drift.record_check(
                 selected.target_key(row.application), DriftCheck(deps.clock.now(), row.promotion_uid, drift)
             )
+            environment = await _correct_revisions(deps, environment, row, revisions)
     environment = await _write_drift(deps, environment, _drift_statuses(deps, environment, effective), enabled=True)
     for row in free:
         selected = environment.in_cluster_of(row)
@@ -80,6 +83,19 @@ async def check_and_revert_drift(  # noqa: PLR0913
         if last_check is not None and isinstance(last_check.drift, Drift) and last_check.drift.digest:
             environment = await revert_drift(deps, selected, effective, row, last_check.drift)
     return environment
+
+
+async def _correct_revisions(
+    deps: Deps, environment: Environment, row: TargetStatus, revisions: Sequence[Revision]
+) -> Environment:
+    """Lower the numbers that Helm's storage disproves, unless a revert or a promotion still claims them."""
+    lowered, status = without_disproved_revisions(row, revisions), environment.status
+    drift = environment.in_cluster_of(row).drift_of(row.application)
+    if lowered.revisions == row.revisions or (drift is not None and drift.revert is not None):
+        return environment
+    status = status.with_fields(targets=tuple(lowered if each == row else each for each in status.targets))
+    is_lasting = lowered in current_targets(deps, environment.with_fields(status=status))
+    return await write_status(deps, environment, status, guarded=True) if is_lasting else environment
 
 
 def _is_due(deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus) -> bool:
@@ -162,14 +178,13 @@ async def _find_drift(
     effective: EffectiveEnvironment,
     row: TargetStatus,
     live: Mapping[Ref, Mapping[str, Any]],
-) -> Drift | PlanProblem:
+) -> tuple[Drift | PlanProblem, Sequence[Revision]]:
     try:
         revisions = await live_objects.read_application_revisions(deps, environment, row.application, row.release)
     except PortError as error:
-        return PlanProblem(
-            reasons.HELM_STORAGE_UNREADABLE, f"could not read Helm's storage in {row.namespace}: {error}"
-        )
-    return await live_objects.compare_target(deps, environment, effective, row.application, revisions, live)
+        message = f"could not read Helm's storage in {row.namespace}: {error}"
+        return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, message), ()
+    return await live_objects.compare_target(deps, environment, effective, row.application, revisions, live), revisions
 
 
 async def _write_drift(
@@ -281,7 +296,7 @@ async def _find_again(
 ) -> Collection[UnauthorizedWrite]:
     """Return the findings that may still be there. With mode Off, no other drift check comes that could tell."""
     stamp = work_stamp(deps, environment, row)
-    drift = await _find_drift(deps, environment, effective_environment(deps, environment), row, {})
+    drift, _ = await _find_drift(deps, environment, effective_environment(deps, environment), row, {})
     if isinstance(drift, PlanProblem) or stamp is None or work_stamp(deps, environment, row) != stamp:
         return findings
     return {continued_finding(each, findings) for each in drift.differences} & set(findings)

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import Any
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.address import namespace_in
 from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatus
 from lockflight.api.environment_rules import DriftState
@@ -36,7 +36,7 @@ from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.model import PlanProblem, Ref, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.pruning import by_identity, identity
-from lockflight.policy.promotions.waves import promotion_in, promotions_at, promotions_in
+from lockflight.policy.promotions.waves import promotion_in, promotions_at
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
 from lockflight.policy.targets.deployers.objects import Site
@@ -85,25 +85,24 @@ async def read_revisions(  # noqa: PLR0913
             msg = f"{error}: {how_to_regain_access(known, namespace)}"
             raise RefusedError(msg) from error
         raise
-    return without_labels_of_others(deps, stack, environment, cluster_of(namespace), revisions, current, namespace)
+    return without_labels_of_others(deps, stack, environment, namespace, revisions, current)
 
 
-def without_labels_of_others(  # noqa: PLR0913
+def without_labels_of_others(
     deps: ReadContext,
     stack: str,
     environment: str,
-    cluster: str,
+    address: str,
     revisions: Sequence[Revision],
     current: Promotion | None = None,
-    address: str = "",
 ) -> tuple[Revision, ...]:
     """The revisions at ``address``, with Lockflight's labels removed from those that it did not create."""
     names = {r.helm_release for r in revisions}
     if current is None:
-        ledger = recorded_revisions(deps, stack, environment, cluster, names, address)
+        ledger = recorded_revisions(deps, stack, environment, address, names)
     else:
         others = {p.metadata.uid: p for p in promotions_revising(deps, stack, environment, names)}
-        ledger = _ledger(deps, stack, environment, cluster, {**others, current.metadata.uid: current}.values(), address)
+        ledger = _ledger(deps, stack, environment, address, {**others, current.metadata.uid: current}.values())
     # Labels can name any promotion. Only those into this environment count.
     with deps.store.without_tracking():
         named = [p for uid in {r.promotion_uid for r in revisions} if (p := deps.store.promotion(uid)) is not None]
@@ -115,7 +114,7 @@ def without_labels_of_others(  # noqa: PLR0913
 
 
 def recorded_revisions(
-    deps: ReadContext, stack: str, environment: str, cluster: str, helm_releases: Iterable[str], address: str
+    deps: ReadContext, stack: str, environment: str, address: str, helm_releases: Iterable[str]
 ) -> RevisionLedger:
     """The revisions of these Helm releases that Lockflight created, from the status of promotions and environment."""
     names = tuple(sorted(set(helm_releases)))
@@ -123,11 +122,9 @@ def recorded_revisions(
     # Recorded revisions never change, and callers read the promotions of the application anyway.
     with deps.store.without_tracking():
         return deps.store.cached(
-            ("revisions", stack, environment, cluster, address, *names),
+            ("revisions", stack, environment, address, *names),
             [*inputs, (Environment, stack)],
-            lambda: _ledger(
-                deps, stack, environment, cluster, promotions_revising(deps, stack, environment, names), address
-            ),
+            lambda: _ledger(deps, stack, environment, address, promotions_revising(deps, stack, environment, names)),
         )
 
 
@@ -141,15 +138,12 @@ def promotions_revising(
 
 
 def _ledger(
-    deps: ReadContext, stack: str, environment: str, cluster: str, promotions: Iterable[Promotion], address: str
+    deps: ReadContext, stack: str, environment: str, address: str, promotions: Iterable[Promotion]
 ) -> RevisionLedger:
     current = deps.store.get(Environment, stack, environment)
     if current is None:
         return revision_ledger(promotions, ())
-    if not address:
-        selected = current.in_cluster(cluster)
-        return revision_ledger(promotions_in(selected, tuple(promotions)), selected.targets)
-    rows = (row for row in current.installed if row.namespace == address)
+    rows = [row for row in current.installed if row.namespace == address]
     kept = {r.helm_release: r.revision for each in current.handovers_in(address) for r in each.kept_running or ()}
     return replace(revision_ledger(promotions_at(address, promotions), rows), handed_over=kept)
 

@@ -318,15 +318,8 @@ async def _roll_back_drifted(  # noqa: PLR0913
     timeout: timedelta,
 ) -> list[str]:
     """Roll each drifted Helm release back to its recorded revision, without hooks. Returns the problems."""
-    problems = []
-    ledger = recorded_revisions(
-        deps,
-        environment.metadata.namespace,
-        environment.metadata.name,
-        cluster_of(target.namespace),
-        (name for name, _ in repairs),
-        target.namespace,
-    )
+    problems, meta = [], environment.metadata
+    ledger = recorded_revisions(deps, meta.namespace, meta.name, target.namespace, (name for name, _ in repairs))
     for (name, revision), repair in repairs.items():
         await deps.fence()
         last_revision = newest_revision(revisions, name)
