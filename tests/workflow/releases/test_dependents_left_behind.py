@@ -1,8 +1,11 @@
 """What an application requires after its target has moved, or after it was handed over."""
 
+import pytest
+
 from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_leaving import hand_over, promoted
+from tests.workflow.promotions.test_left_by_a_failure import bring, first_release
 from tests.workflow.releases.test_neighbors_in_rare_states import say
 from tests.workflow.releases.test_requires import NEEDS, ledger, stack
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -87,3 +90,52 @@ async def test_what_was_handed_over_meets_no_requirement_until_it_is_back(fake: 
     assert await fake.gate("needy", "Requires") == "RequirementMissing"
     await promoted(fake, await ledger(fake, "1.3.0"), "back")
     assert await fake.phase("needy") == "Succeeded"
+
+
+async def books(world: FakeWorld, version: str) -> str:
+    """A release of the ledger under its new name."""
+    part = {"name": "app", "chart": world.chart(), "values": {"greeting": version}, "releaseName": "ledger-app"}
+    return await world.release(version, name=f"books-{version}", application="books", components=[part])
+
+
+@pytest.mark.parametrize("is_renamed", [False, True], ids=["during the rename", "after it"])
+async def test_a_requirement_on_the_old_name_counts_for_the_new_one(fake: FakeWorld, is_renamed: bool) -> None:
+    await required(fake)
+    await fake.edit("Environment", "integration", target={"namespaces": {"books": "ledger-integration"}})
+    await promoted(fake, await fake.release("1.1.0"), "free")
+    await hand_over(fake, "ledger-1.2.0")
+    await say(fake, "rollback payments --env integration --yes")
+    if is_renamed:
+        assert await promoted(fake, await books(fake, "1.3.0"), "fits") == "Succeeded"
+    await promoted(fake, await books(fake, "2.0.0"), "breaks")
+    assert await fake.gate("breaks", "Requires") == "BreaksDependent"
+    assert "requires ledger >=1.2 <2, which excludes 2.0.0" in await fake.succeeded_message("breaks")
+    assert "promote payments-1.1.0 --env integration" in await say(fake, "why breaks")
+    assert await promoted(fake, "payments-1.1.0", "again") == "Succeeded"
+    await fake.advance(minutes=1)
+    assert await fake.phase("breaks") == "Succeeded"
+
+
+async def test_a_group_foresees_the_copy_that_its_own_move_leaves(fake: FakeWorld) -> None:
+    await first_release(fake)
+    await bring(fake, await ledger(fake, "1.2.0"))
+    await bring(fake, await fake.release("1.1.0", requires=NEEDS), "Manual")
+    await fake.create_target_namespace("production", "Production", "live")
+    await fake.edit("Environment", "production", target={"namespaces": {"payments": "live-production"}})
+    moves, breaks = await fake.release("1.2.0"), await ledger(fake, "2.0.0")
+    group = [await bring(fake, own, "Manual", together=[other]) for own, other in ((moves, breaks), (breaks, moves))]
+    await fake.advance(minutes=5)
+    assert [await fake.gate(each, "Requires") for each in group] == ["CompanionNotReady", "CompanionsWithoutOrder"]
+    assert "promote payments-1.1.0 --env production" in await say(fake, f"why {group[1]}")
+
+    await fake.change("move", "payments-1.1.0", "Uninstall")
+    await fake.promote("payments-1.1.0", "production", name="move", changeRequestRef={"name": "move"})
+    await fake.settle()
+    await fake.approve("move")
+    await fake.advance(minutes=5)
+    assert await fake.phase("move") == "Succeeded"
+    await say(fake, "remove payments --env production --left-in payments-production --reason Moved --assessment Idle")
+    for change in ("payments-1.1.0-production-remove", f"chg-{moves}", f"chg-{breaks}"):
+        await fake.approve(change)
+        await fake.advance(minutes=1)
+    assert [await fake.phase(each) for each in group] == ["Succeeded", "Succeeded"]

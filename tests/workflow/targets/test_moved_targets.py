@@ -68,7 +68,7 @@ async def test_a_company_moves_production_with_the_printed_commands(tmp_path: Pa
     command = (await left_behind(company, "production"))["message"].partition("run ")[2]
     for line in ("board", "env show production", "why payments-1.0.0-production-2"):
         assert command in " ".join((await company.run("jo", line)).split())
-    await company.run("jo", command.replace("WHY", "moved").replace("RISK", "small"))
+    await company.run("jo", command.replace("WHY", "moved").replace("RISK", "small").replace("IMPACT", "none"))
     company.decide("ChangeRequest", "payments", "payments-1.0.0-production-remove", *FOR_HIGH_RISK)
     await company.until("2027-02-11")
     assert company.helm.deployed("payments-production", "payments-app") is None, await company.run(

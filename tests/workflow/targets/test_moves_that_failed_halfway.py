@@ -120,6 +120,23 @@ async def test_a_removal_during_a_failed_move_leaves_the_new_place_listed_and_re
     assert not (await fake.status("Environment", "production")).get("running")
 
 
+@pytest.mark.parametrize("has_failed", [False, True], ids=["moved", "failed"])
+async def test_a_removal_says_what_stays_in_the_other_place_of_a_move(fake: FakeWorld, has_failed: bool) -> None:
+    if has_failed:
+        await failed_in_the_new_place(fake)
+        removed, stays, flag = "1.0.0", f"payments-1.1.0 stays in {NEW}", ""
+    else:
+        await first_release(fake)
+        await fake.create_target_namespace("production", "Production", "live")
+        await fake.edit("Environment", "production", target={"namespace": NEW})
+        await deploy(fake, "1.1.0", ("app",), "Uninstall")
+        removed, stays, flag = "1.1.0", f"payments-1.0.0 stays in {TARGET}", f" --left-in {TARGET}"
+    said = await say(fake, "remove payments --env production --reason Unused --assessment Small --yes")
+    command = f"remove payments --env production --reason WHY --assessment RISK --security-impact IMPACT{flag}"
+    for text in (said, await say(fake, f"diff payments-{removed}-production-remove")):
+        assert (stays in text, command in text) == (True, True)
+
+
 async def test_a_failed_move_that_is_called_off_leaves_a_copy_that_can_be_removed(fake: FakeWorld) -> None:
     await failed_in_the_new_place(fake)
     await fake.edit("Environment", "production", target={"namespace": TARGET})

@@ -55,8 +55,16 @@ def remove_command(
     stack: str, application: str, environment: str, options: RemovalOptions | None = None, *, raises_change: bool
 ) -> str:
     """The command that removes an application, or hands it over."""
-    for_change = " --reason WHY --assessment RISK --security-impact IMPACT" if raises_change else ""
-    return f"lockflight -n {stack} remove {application} --env {environment}{for_change}{removal_flags(options)}"
+    return f"lockflight -n {stack} {removal_words(application, environment, options, raises_change=raises_change)}"
+
+
+def removal_words(
+    application: str, place: str, options: RemovalOptions | None, incident: str | None = None, *, raises_change: bool
+) -> str:
+    """What follows the stack in the command for a removal from an environment. An ``incident`` makes it urgent."""
+    why = " --reason WHY --assessment RISK --security-impact IMPACT" if raises_change else ""
+    verb, why = ("remove", why) if incident is None else ("emergency remove", f" --incident {shlex.quote(incident)}")
+    return f"{verb} {application} --env {place}{why}{removal_flags(options)}"
 
 
 def removal_flags(options: RemovalOptions | None) -> str:

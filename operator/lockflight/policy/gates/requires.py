@@ -119,7 +119,8 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
         return is_compatible(other) and _can_go_first(other, inputs)
 
     def is_compatible(other: Release) -> bool:
-        return accepts(own, other.spec.application, other) and accepts(other, own.spec.application, own)
+        names = inputs.effective.names_of(own)
+        return accepts(own, other.spec.application, other) and all(accepts(other, name, own) for name in names)
 
     coming = [name for name, other in n.pending_releases if fits(other)]
     if reason == reasons.REQUIREMENT_CHANGING:
@@ -242,10 +243,10 @@ def _in_place(n: RelatedApplication) -> Iterator[Release]:
 
 def _broken(inputs: GateInput, n: RelatedApplication) -> list[Dependent]:
     """What the promotion would break of the neighbor. Helm's storage, not the status, says what runs in its target."""
-    application, unknown = inputs.release.spec.application, [n.application] if n.problem else []
-    running = (Dependent(each, application) for each in _in_place(n))
-    others = dependents_in(inputs.environment, application, n.releases.values(), (), unknown)
-    coming = (Dependent(each, application) for _, each in n.pending_releases if inputs.removal)
+    names, unknown = inputs.effective.names_of(inputs.release), [n.application] if n.problem else []
+    running = (Dependent(each, name) for each in _in_place(n) for name in names)
+    others = (e for name in names for e in dependents_in(inputs.environment, name, n.releases.values(), (), unknown))
+    coming = (Dependent(each, names[0]) for _, each in n.pending_releases if inputs.removal)
     return broken_by(None if inputs.removal else inputs.release, (*running, *others, *coming))
 
 
@@ -253,9 +254,8 @@ def _mismatches(inputs: GateInput) -> Iterator[str]:
     """The requirements between this release and its neighbors that do not hold, without advice."""
     own = inputs.release
     for n in inputs.observed.related_applications.values():
-        pairs = [(own, other) for other in _in_place(n) if not accepts(own, n.application, other)]
-        for requiring, required in (*pairs, *((each.release, own) for each in _broken(inputs, n))):
-            name = required.spec.application
+        unmet = [(own, n.application, other) for other in _in_place(n) if not accepts(own, n.application, other)]
+        for requiring, name, required in (*unmet, *((each.release, each.needs, own) for each in _broken(inputs, n))):
             yield (
                 f"{requiring.metadata.name} requires {name} {required_version(requiring, name)}, but runs beside "
                 f"{required.spec.version} in {inputs.effective.name}"
@@ -338,8 +338,8 @@ def _broken_dependent(inputs: GateInput, n: RelatedApplication) -> _Problem | No
     if not broken.left_in:
         text = (
             f"{broken.release.metadata.name}, which runs in {inputs.effective.name} or is being promoted there, "
-            f"requires {own.application} {required_version(broken.release, own.application)}: first remove "
-            f"{n.application}, or promote a release of it that does not require {own.application}"
+            f"requires {broken.needs} {required_version(broken.release, broken.needs)}: first remove "
+            f"{n.application}, or promote a release of it that does not require {broken.needs}"
         )
     return _Problem(n, reasons.REQUIRED_BY_DEPENDENT, text, broken)
 

@@ -206,6 +206,9 @@ def _without_order(
         if each.left_in:
             command = each.removal(request.environment, raises_change=True)
             step = team_repairs(request, f"first remove the copy of {each.application}", command)
+        elif each.is_moving and any(other.spec.application == each.application for other in before):
+            message += ", and its move leaves it running as a copy: move it first, and then remove the copy"
+            step = promote_to(each.release, request.environment)
     return _polled(reasons.COMPANIONS_WITHOUT_ORDER, message, step, now)
 
 
@@ -232,5 +235,5 @@ def _broken(release: Release, before: Sequence[Release], group: Companions) -> l
     """What the release would break, once those ``before`` it are deployed."""
     application, replaced = release.spec.application, {each.spec.application for each in before}
     own = (each for each in group.dependents if each.needs == application)
-    staying = (each for each in own if each.left_in or each.application not in replaced)
+    staying = (each for each in own if each.left_in or each.is_moving or each.application not in replaced)
     return broken_by(release, (*staying, *(Dependent(each, application) for each in before)))

@@ -4,7 +4,6 @@ Gate Requires, groups, emergencies, and the warnings for people all ask here. Wh
 next deployer may have replaced or deleted it, and no promotion could ever end its claim.
 """
 
-import shlex
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
@@ -13,7 +12,7 @@ from lockflight.api.common import grouped
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.common.commands import removal_flags, remove_command
+from lockflight.policy.common.commands import removal_words
 from lockflight.policy.releases.versions import in_version_range, version_order
 
 
@@ -36,6 +35,8 @@ class Dependent(NamedTuple):
     left_in: str | None = None
     """For a copy that a move has left behind: its namespace. No deployment replaces it."""
     is_certain: bool = True
+    is_moving: bool = False
+    """Whether its target has moved, so that its next deployment leaves it running as a copy."""
 
     @property
     def application(self) -> str:
@@ -54,10 +55,8 @@ class Dependent(NamedTuple):
     def removal(self, environment: str, incident: str | None = None, *, raises_change: bool) -> str:
         """The command that removes it. In an ``incident``, a normal change would take too long."""
         stack, copy = self.release.metadata.namespace, RemovalOptions(left_in=self.left_in) if self.left_in else None
-        if incident is None:
-            return remove_command(stack, self.application, environment, copy, raises_change=raises_change)
-        name, number, flags = self.application, shlex.quote(incident), removal_flags(copy)
-        return f"lockflight -n {stack} emergency remove {name} --env {environment} --incident {number}{flags}"
+        words = removal_words(self.application, environment, copy, incident, raises_change=raises_change)
+        return f"lockflight -n {stack} {words}"
 
 
 def dependents_in(
@@ -82,8 +81,9 @@ def dependents_in(
         name, allowed = release.spec.application, required_version(release, application)
         if allowed is None:
             continue
-        if any(_has(row, release) for row in by_application.get(name, ())):
-            yield Dependent(release, application)
+        if own := [row for row in by_application.get(name, ()) if _has(row, release)]:
+            moves = any(environment.has_moved(row) and environment.deploys_to(cluster_of(row.namespace)) for row in own)
+            yield Dependent(release, application, is_moving=moves and _may_be_met(allowed, application, environment))
         elif name in unknown and not _is_gone(release, environment):
             yield Dependent(release, application, is_certain=False)
         # A copy can get no fix, so one that is broken already must not stop the fixes of others.

@@ -12,7 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Condition, Tier, condition, find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.common.commands import promote_command
+from lockflight.policy.common.commands import promote_command, remove_command
 
 
 def copies_of(environment: Environment, application: str | None = None) -> list[TargetStatus]:
@@ -69,12 +69,11 @@ def describe_left_behind(environment: Environment, application: str | None = Non
         each.gate == reasons.CHANGE_CONTROL for each in environment.status.inputs
     )
     for row in copies_of(environment, application):
+        copy = RemovalOptions(left_in=row.namespace)
         yield (
             f"a copy of {row.shown_release} was left behind in {row.namespace}: to remove it, have the platform team "
-            f"keep that in formerNamespaces of the stack's chart, and run lockflight -n {stack} "
-            f"remove {row.application} --env {name} --left-in {row.namespace}"
-            + " --reason WHY --assessment RISK"
-            * needs_change
+            "keep that in formerNamespaces of the stack's chart, and run "
+            f"{remove_command(stack, row.application, name, copy, raises_change=needs_change)}"
         )
 
 

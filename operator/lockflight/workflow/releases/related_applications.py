@@ -31,6 +31,7 @@ from lockflight.policy.releases.related_applications import (
     verified_neighbors,
     verified_together_in,
 )
+from lockflight.policy.releases.services import service_of
 from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.deps import Deps
@@ -107,7 +108,7 @@ def _related_applications(
     """The applications that the release requires, or that may require it. A release that is removed needs nothing."""
     application, removal = release.spec.application, s.request.action is Action.REMOVE
     names = set() if removal else {row.application for row in release.spec.requires}
-    names.update(each.application for each in dependents_of(deps, environment, application))
+    names.update(each.application for each in dependents_of(deps, environment, release))
     requiring = {each.metadata.name: each.spec.application for each in deps.store.requiring(s.stack, application)}
     for other in set(requiring.values()):
         candidates = [
@@ -123,16 +124,16 @@ def _related_applications(
     return tuple(sorted(names))
 
 
-def dependents_of(context: ReadContext, environment: Environment, application: str) -> list[Dependent]:
-    """Who needs the application there, according to the statuses."""
+def dependents_of(context: ReadContext, environment: Environment, subject: Release | str) -> list[Dependent]:
+    """Who needs the application there under any of its names, according to the statuses."""
     store, stack = context.store, environment.metadata.namespace
-    requiring = store.requiring(stack, application)
-    for other in {each.spec.application for each in requiring}:
+    requiring = {name: store.requiring(stack, name) for name in service_of(environment, subject).names}
+    for other in {each.spec.application for releases in requiring.values() for each in releases}:
         store.promotions_of(stack, other)
     # Only the promotions that were read above matter.
     with store.without_tracking():
-        rows = running_targets(context, environment) if requiring else ()
-    return list(dependents_in(environment, application, requiring, rows))
+        rows = running_targets(context, environment) if any(requiring.values()) else ()
+    return [each for name, releases in requiring.items() for each in dependents_in(environment, name, releases, rows)]
 
 
 def verified_alongside(

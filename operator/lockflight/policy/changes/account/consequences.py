@@ -21,7 +21,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.approvals.coverage import brings
-from lockflight.policy.common.commands import removal_flags, unhold_environment_command
+from lockflight.policy.common.commands import removal_words, unhold_environment_command
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.history.way_back import Setting
@@ -202,12 +202,16 @@ class _Target:
 
     def _same_for(self, application: str, environment: str, left_in: str | None = None) -> str:
         """Return the command that orders the same for another application or environment, or removes a copy."""
-        order, place = self.order, f"{application} --env {environment}" + (f" --left-in {left_in}" if left_in else "")
-        verb = "remove" if left_in or (order.action is Action.REMOVE and not order.uninstalls) else "rollback"
-        if order.is_emergency:
-            return self.around.command(f"emergency {verb} {place} --incident {shlex.quote(order.incident)}")
-        options = f" --assessment RISK{removal_flags(None if left_in else order.removal)}" if verb == "remove" else ""
-        return self.around.command(f"{verb} {place} --reason WHY{options}")
+        order, incident = self.order, self.order.incident if self.order.is_emergency else None
+        if left_in or (order.action is Action.REMOVE and not order.uninstalls):
+            options = RemovalOptions(left_in=left_in) if left_in else order.removal
+            needs_change = self.around.environments()[environment].spec.change_control is not None
+            rest = removal_words(application, environment, options, incident, raises_change=needs_change)
+        elif incident is not None:
+            rest = f"emergency rollback {application} --env {environment} --incident {shlex.quote(incident)}"
+        else:
+            rest = f"rollback {application} --env {environment} --reason WHY"
+        return self.around.command(rest)
 
     def _releases_running(self, application: str) -> list[Release]:
         releases, rows = self.around.releases(application), self.around.running(self.order.environment, application)
@@ -215,7 +219,7 @@ class _Target:
 
     def for_approvers(self) -> Iterator[Consequence]:
         finders: tuple[Callable[[], Iterator[Consequence]], ...]
-        finders = self.hold, self.broken_dependents, self.requirements, self.other_regions
+        finders = self.hold, self.broken_dependents, self.requirements, self.other_regions, self.copies
         return (each for find in finders for each in find())
 
     def hold(self) -> Iterator[Consequence]:
@@ -229,10 +233,8 @@ class _Target:
         environment = self.environment if order.result else self.environment.for_removal(order.application, None)
         cause = f"going back to {order.release.spec.version}" if order.result else "the uninstall"
         for each in broken_by(order.result, self.around.dependents(environment, order.application)):
-            command, release = self._same_for(each.application, name), each.release.metadata.name
-            mended, instead = "rolled back", ", or get a release that can"
-            if each.left_in:
-                command, mended, instead = self._same_for(each.application, name, each.left_in), "removed", ""
+            command, release = self._same_for(each.application, name, each.left_in), each.release.metadata.name
+            mended, instead = ("removed", "") if each.left_in else ("rolled back", ", or get a release that can")
             effect = f"{cause} breaks it, unless it is {mended} first"
             if not (order.result or order.uninstalls):
                 effect = f"it cannot run without it, and has to go first{instead}"
@@ -278,6 +280,17 @@ class _Target:
                 command = self.around.command(f"emergency deploy {fix}")
             message = f"{name} goes on running in {other}, unless the same is done there"
             yield _consequence(Kind.KEEPS_RUNNING, self.around.stack, other, message, command, name)
+
+    def copies(self) -> Iterator[Consequence]:
+        """Warn of what a move has left in another namespace. A removal's plan and approval cover only one."""
+        order, environment = self.order, self.environment
+        is_removal = order.action is Action.REMOVE and not order.uninstalls and order.removal is None
+        for row in environment.status.left_behind or () if is_removal else ():
+            if row.application == order.application:
+                left_in = row.namespace if environment.has_moved(row) else None
+                command = self._same_for(row.application, order.environment, left_in)
+                message = f"{row.release} stays in {row.namespace}, until it is removed afterward"
+                yield self._found(Kind.KEEPS_RUNNING, message, command)
 
     def setbacks(self) -> Iterator[Consequence]:
         """Warn if the release, or one that it contains, was ever taken back here or elsewhere in production."""
