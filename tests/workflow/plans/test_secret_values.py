@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock
+from urllib.parse import quote_plus
 
 import pytest
 
@@ -380,3 +381,50 @@ async def test_a_shared_example_without_a_variant_is_refused_before_the_deployme
     with_examples(fake, ("first-real", "second-real"), ("the-example", "another-example"))
     await fake.advance(minutes=1)
     assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_an_edited_example_gives_another_plan(fake: FakeWorld) -> None:
+    def by_length(job: HelmJob) -> Rendered:
+        return with_config(job, f"{len(picky_chart()(job).objects)} objects, {len(job.values['first'])} bits")
+
+    draw(fake, by_length)
+    with_examples(fake, ("first-real", "second-real"), ("far-too-long-an-example", "another-example"))
+    assert "depends on a value from a Secret" in await fake.succeeded_message(await promoted(fake))
+    with_examples(fake, ("first-real", "second-real"), ("an-example", "another-example"))
+    await fake.promote("payments-1.0.0", "integration", name="again")
+    await fake.advance(minutes=1)
+    assert await fake.phase("again") == "Succeeded"
+
+
+WRITTEN_AS: dict[str, Callable[[str], str]] = {
+    "print": str,
+    "sha256sum": lambda text: hashlib.sha256(text.encode()).hexdigest(),
+    "sha1sum": lambda text: f"user:{hashlib.sha1(text.encode(), usedforsecurity=False).hexdigest()}",
+    "urlquery": lambda text: f"db://me:{quote_plus(text)}@db",
+    "toJson": lambda text: json.dumps({"password": text}),
+}
+
+
+@pytest.mark.parametrize("function", WRITTEN_AS)
+@pytest.mark.parametrize("first", ['old "p@ss" word', quote_plus('new "p@ss" word')], ids=["other", "escaped"])
+async def test_a_secret_value_that_the_chart_hashes_or_escapes_is_only_shown_as_changed_if_it_is(
+    fake: FakeWorld, function: str, first: str
+) -> None:
+    def with_secret(job: HelmJob) -> Rendered:
+        data = {"login": base64.b64encode(WRITTEN_AS[function](password_of(job)).encode()).decode()}
+        own = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app"}, "data": data}
+        return replace(rendering(job), objects=(*rendering(job).objects, own))
+
+    draw(fake, with_secret)
+    secret(fake, db={"password": first})
+    await fake.environment("production", {**PRODUCTION, **FROM_SECRET})
+    await fake.change("first", release := await fake.release("1.0.0"))
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    await fake.approve("first")
+    await fake.advance(minutes=1)
+    assert await fake.phase(promotion) == "Succeeded"
+    assert "Secret app" not in await next_summary(fake, "same")
+
+    secret(fake, db={"password": 'new "p@ss" word'})
+    assert "Secret app: login changed" in await next_summary(fake, "rotated")

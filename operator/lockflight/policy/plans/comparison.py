@@ -17,6 +17,7 @@ from lockflight.policy.plans.chance import could_render
 from lockflight.policy.plans.hooks import with_name
 from lockflight.policy.plans.model import Footprint, Plan, RenderedObject
 from lockflight.policy.plans.same_text import is_same_text
+from lockflight.policy.plans.values.stand_ins import NO_STAND_INS, StandIns, is_filled_in
 from lockflight.policy.promotions.status_text import join_names
 
 ABSENT = sentinel("ABSENT")
@@ -87,6 +88,8 @@ class ObjectChange:
     """Only ``helm test`` applies it."""
     old: RenderedObject | None = field(default=None, compare=False, repr=False)
     new: RenderedObject | None = field(default=None, compare=False, repr=False)
+    kept: StandIns = field(default=NO_STAND_INS, compare=False, repr=False)
+    """The secret values that the same chart got before. A plan has them as they are, and the chart may escape them."""
 
     def __str__(self) -> str:
         if self.keys:
@@ -100,6 +103,9 @@ class ObjectChange:
             return
         first, second = (_named(each, new) if old.name != new.name else each for each in old.renderings())
         for path, values in _differences(Values(first, second, *new.renderings()), ""):
+            is_text = bool(self.kept) and values.new == values.new_again and all(isinstance(v, str) for v in values)
+            if is_text and values.old == values.old_again and is_filled_in(values.new, values.old, self.kept):
+                continue
             data = _SECRET_DATA.fullmatch(path) if self.kind == "Secret" else None
             key = (data[1] or data[2] or path) if data else ""
             was_random = old.may_be_random or not _is_same(values.old, values.old_again)
@@ -119,7 +125,8 @@ def changed_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> list[
 
 def compare_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> Iterator[ObjectChange]:
     """Yield the objects that ``changed_objects`` returns, and also those in which only random fields differ."""
-    before, after = ({part.name: part.objects for part in parts} for parts in (old, new))
+    running, planned = ({part.name: part for part in parts} for parts in (old, new))
+    before, after = ({name: part.objects for name, part in parts.items()} for parts in (running, planned))
     sources, destinations = _owners(before), _owners(after)
     moved = {key for key in sources.keys() & destinations.keys() if sources[key] != destinations[key]}
     for name in sorted(before.keys() | after.keys()):
@@ -129,7 +136,14 @@ def compare_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> Itera
                 change = _compare(before[sources[key]][key], becomes)
                 yield replace(change, keys=(), action=f"{'changed and ' if change.action else ''}moved to {name}")
             elif was is None or becomes is None or not _is_unchanged(was, becomes):
-                yield _compare(was, becomes)
+                yield _compare(was, becomes, _kept_secrets(running.get(name), planned.get(name)))
+
+
+def _kept_secrets(old: Footprint | None, new: Footprint | None) -> StandIns:
+    """The secret values that the same chart gets again, each standing for itself. Another may escape them otherwise."""
+    if old is None or new is None or old.chart_digest != new.chart_digest:
+        return NO_STAND_INS
+    return StandIns({text: text for digest, text in new.secret_texts.items() if digest in old.values.values()})
 
 
 def fields_of(value: Any) -> dict[str, Any]:
@@ -147,11 +161,11 @@ def _is_unchanged(old: RenderedObject, new: RenderedObject) -> bool:
     return old.digest == new.digest and not old.is_random and not new.is_random
 
 
-def _compare(old: RenderedObject | None, new: RenderedObject | None) -> ObjectChange:
+def _compare(old: RenderedObject | None, new: RenderedObject | None, kept: StandIns = NO_STAND_INS) -> ObjectChange:
     obj = new or old
     assert obj is not None  # noqa: S101
     action = "added" if old is None else "removed" if new is None else "changed"
-    change = ObjectChange(obj.kind, obj.name, action, is_test=obj.is_test, old=old, new=new)
+    change = ObjectChange(obj.kind, obj.name, action, is_test=obj.is_test, old=old, new=new, kept=kept)
     if old is None or new is None or not old.content:
         return change
     keys = []

@@ -26,7 +26,7 @@ from lockflight.policy.plans.images import images_of, other_images, repository_o
 from lockflight.policy.plans.manifests import secret_bytes
 from lockflight.policy.plans.model import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
 from lockflight.policy.plans.placement import further_namespace, qualified_name
-from lockflight.policy.plans.values.stand_ins import CHECKSUM
+from lockflight.policy.plans.values.stand_ins import CHECKSUM, scalars
 from lockflight.policy.targets.drift.facts import has_pods, is_test_hook, pod_specs, ref_of
 
 _HARMLESS: Final = frozenset(
@@ -115,6 +115,8 @@ def build_footprint(  # noqa: PLR0913
     leaves = dict(value_digests(values))
     public_leaves = leaves if public is None else dict(value_digests(public))
     secret = frozenset(pointer for pointer in leaves if public_leaves.get(pointer) != leaves[pointer])
+    secret_digests = {leaves[pointer] for pointer in secret}
+    texts = (each for each in scalars(values) if isinstance(each, str)) if secret else ()
     return Footprint(
         name=name,
         chart=chart,
@@ -123,6 +125,7 @@ def build_footprint(  # noqa: PLR0913
         values={pointer: digest for pointer, digest in leaves.items() if pointer not in secret},
         objects=rendered_objects(objects, again, target=target),
         secret=secret,
+        secret_texts={digest: text for text in texts if (digest := _text_digest(_json(text))) in secret_digests},
         images=frozenset(repository_of(image) for obj in objects for image in images_of(obj)),
         other_images=other_images(objects),
         further_objects=frozenset(identity(obj) for *_, obj in in_further_namespaces(objects, target, ClusterScope())),

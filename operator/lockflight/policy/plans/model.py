@@ -241,6 +241,8 @@ class Footprint:
     """By ``Kind/name``, with a number if several have the same."""
     secret: frozenset[str] = frozenset()
     """JSON pointers of values from Secrets, which are not compared."""
+    secret_texts: Mapping[str, str] = field(default_factory=dict, repr=False, kw_only=True)
+    """Those values by their digests, because a chart may escape them."""
     images: frozenset[str] = frozenset()
     """Its images without tag and digest."""
     other_images: tuple[str, ...] = field(default=(), kw_only=True)

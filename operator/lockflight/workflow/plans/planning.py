@@ -183,6 +183,7 @@ class _Rendered:
     parts: Sequence[PlannedPart]
     values: Mapping[str, MergedValues]
     stand_ins: StandIns
+    examples: Mapping[str, Any]
     images: PlannedImages
     unsupported: str
     """What Argo CD or Flux cannot deploy."""
@@ -199,7 +200,8 @@ async def _make_plan(deps: Deps, inputs: _PlanInputs) -> Planned:
     key = _cache_key(inputs, real, await deps.helm.capabilities_digest(target))
     async with deps.plan_cache.making(key), deps.working_on(target):
         cached = deps.plan_cache.get(key)
-        if cached is not None and cached.images.apply_to(release, deps.clock.now()):
+        is_outdated = cached is not None and cached.examples and cached.examples != await _read_examples(deps, inputs)
+        if cached is not None and not is_outdated and cached.images.apply_to(release, deps.clock.now()):
             return cached
         charts = {part.name: await pull_chart(deps, release, part, inputs.chart_digests[part.name]) for part in parts}
         rendered = await _render_with_fallback(deps, inputs, real, charts)
@@ -249,7 +251,7 @@ async def _render_with_fallback(
         secret = next((source.name for source in inputs.sources if source.secret), None)
         if secret is None:
             raise
-        examples = await rendering.read_examples(deps, inputs.stack, inputs.effective, inputs.release.spec.application)
+        examples = await _read_examples(deps, inputs)
         if not examples:
             msg = (
                 f"{error} (planned with stand-ins for the values of {secret}; if the chart requires a certain "
@@ -257,10 +259,15 @@ async def _render_with_fallback(
                 f"{rendering.EXAMPLE_SUFFIX})"
             )
             raise RenderError(msg) from None
-        # The secret values that a rollback keeps may have come from any of the Secrets.
-        of_all: Mapping[str, Any] = reduce(merge_values, examples.values(), {})
-        kept = {source.name: of_all for each in inputs.given.values() if each.is_complete for source in each.sources}
-        return await _render(deps, inputs, real, charts, {**kept, **examples})
+        return await _render(deps, inputs, real, charts, examples)
+
+
+async def _read_examples(deps: Deps, inputs: _PlanInputs) -> Mapping[str, Any]:
+    examples = await rendering.read_examples(deps, inputs.stack, inputs.effective, inputs.release.spec.application)
+    # The secret values that a rollback keeps may have come from any of the Secrets.
+    of_all: Mapping[str, Any] = reduce(merge_values, examples.values(), {})
+    kept = {source.name: of_all for each in inputs.given.values() if each.is_complete for source in each.sources}
+    return examples and {**kept, **examples}
 
 
 async def _render(
@@ -306,7 +313,7 @@ async def _render(
         )
         for part, renderings, chosen in zip(parts, rendered, first.rendered, strict=True)
     ]
-    return _Rendered(planned_parts, best.values, stand_ins, images, unsupported)
+    return _Rendered(planned_parts, best.values, stand_ins, examples, images, unsupported)
 
 
 @dataclass(frozen=True, slots=True)
@@ -430,6 +437,7 @@ def _assemble(
         rendered.stand_ins,
         {name: merged.values for name, merged in rendered.values.items()},
         rendered.images,
+        examples=rendered.examples,
     )
 
 

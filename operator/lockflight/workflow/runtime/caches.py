@@ -74,6 +74,8 @@ class Planned:
     """Values from Secrets, which no message may contain."""
     stand_ins: StandIns = NO_STAND_INS
     """The placeholders with which the plan was rendered instead."""
+    examples: Mapping[str, Any] = field(default_factory=dict, kw_only=True)
+    """By source: the examples among them, which are only read if a chart needs them."""
     rendered_with: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """By component: the values with placeholders."""
     images: PlannedImages = field(default_factory=PlannedImages)

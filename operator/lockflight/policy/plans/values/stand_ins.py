@@ -28,6 +28,7 @@ SHORTEST: Final = 8
 """Shorter texts are not replaced, because they could also occur by chance."""
 _INDENT: Final = re.compile(r"[ -]*")
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/]{11,}={0,2}")
+_HASH: Final = re.compile(r"[0-9a-f]{40,128}")
 _INT_FROM, _INTS = 20_000, 12_000
 _MAX_RESTORED: Final = 64 * 1_048_576
 """So many characters of secret values are put back into one rendering: a chart may repeat one without end."""
@@ -98,6 +99,13 @@ class StandIns:
         numbers = [str(number) for number in self.values if not isinstance(number, str)]
         parts = [*map(re.escape, texts), *(rf"(?<![0-9.]){re.escape(number)}(?![0-9])" for number in numbers)]
         return re.compile("|".join(parts) or r"(?!)")
+
+    @cached_property
+    def hashes(self) -> Mapping[str, str]:
+        """Maps each hash of a stand-in that a template can compute to that of its secret value."""
+        pairs = [[str(each).encode("utf-8", "surrogatepass") for each in pair] for pair in self.values.items()]
+        functions = hashlib.sha1, hashlib.sha256, hashlib.sha512
+        return {f(stand_in).hexdigest(): f(secret).hexdigest() for stand_in, secret in pairs for f in functions}
 
     def within(self, value: Any) -> bool:
         """Whether ``value`` is or contains a stand-in."""
@@ -211,9 +219,12 @@ class _Restorer:
         return _in_base64(text, lambda decoded: self._inner(str(self.restore(decoded))))
 
     def _inner(self, text: Any) -> Any:
-        """A text of a Secret with its parts in Base64 restored, such as the login in a pull secret."""
+        """A text of a Secret with its hashes and its parts in Base64 restored, such as the login in a pull secret."""
+        if not isinstance(text, str):
+            return text
         restore = partial(self._stand_ins.pattern.sub, self._secret)
-        return _BASE64.sub(lambda part: _in_base64(part[0], restore), text) if isinstance(text, str) else text
+        text = _HASH.sub(lambda part: self._stand_ins.hashes.get(part[0], part[0]), text)
+        return _BASE64.sub(lambda part: _in_base64(part[0], restore), text)
 
 
 def _in_base64(text: Any, change: Callable[[str], str]) -> Any:
@@ -282,7 +293,7 @@ def _same(planned: Any, real: Any, stand_ins: StandIns) -> bool:
         return True
     if planned in stand_ins.values:
         return real in _as_yaml(stand_ins.values[planned])
-    return isinstance(planned, str) and isinstance(real, str) and _same_text(planned, real, stand_ins)
+    return isinstance(planned, str) and isinstance(real, str) and is_filled_in(planned, real, stand_ins)
 
 
 def _as_yaml(secret: Scalar) -> list[Any]:
@@ -293,7 +304,7 @@ def _as_yaml(secret: Scalar) -> list[Any]:
         return [secret]
 
 
-def _same_text(planned: str, real: str, stand_ins: StandIns) -> bool:
+def is_filled_in(planned: str, real: str, stand_ins: StandIns) -> bool:
     """Whether ``real`` is ``planned`` with the secrets filled in, whether escaped for JSON, YAML, or a URL."""
     positions, end, line, searched = {0}, 0, 0, 0
     for match in stand_ins.pattern.finditer(planned):
