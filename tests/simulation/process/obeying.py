@@ -175,7 +175,9 @@ class _Journey:
         if self.start() and "Failed" in self._release.evidence.values():
             # A fix is good advice then, but the other steps have to close the change without one.
             due = [each for each in due if not asks_for_another_release(each)]
-        if due and (due[0]["action"] == "End" or asks_for_another_release(due[0])):
+        # Once the release is live, only an unused twin of its change is ended.
+        ends = bool(due) and due[0]["action"] == "End" and not prospects.is_live(model, self._release)
+        if due and (ends or asks_for_another_release(due[0])):
             # Whether that is right is judged by what was said beforehand.
             if not asks_for_another_release(due[0]):
                 await self._actions.aside(user.do(due[0]))

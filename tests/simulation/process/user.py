@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from tests.printed import PLACEHOLDER
 from tests.simulation.judge.process.facts import BOARD, Release
@@ -28,7 +28,7 @@ _TYPED = {
     "INCIDENT": "INC-2", "DEFECT": "PAY-1",
     **dict.fromkeys(("WHY", "REASON", "SUMMARY", "TEXT", "HOW", "TITLE", "ANSWER", "COMMENT"), "so it is"),
 }  # fmt: skip
-"""Judgments and free text. A step may leave nothing else to its reader."""
+"""Judgments and free text. Except for a schedule, a step may leave nothing else to its reader."""
 _NOBODY_ACTS = ("Wait", "UnderWay")
 
 
@@ -93,6 +93,11 @@ class User:
         times = filter(None, (time_in(each, "at") for each in self._steps_of_group()))
         return min((each for each in times if each > self.stage.now()), default=None)
 
+    def _schedule(self) -> dict[str, str]:
+        """When to deploy is the requester's judgment: for a week, once all that the steps wait for is over."""
+        start = max([self.stage.now(), *filter(None, (time_in(each, "at") for each in self.steps()))])
+        return {"START": f"{start:%Y-%m-%dT%H:%M:%SZ}", "END": f"{start + timedelta(days=7):%Y-%m-%dT%H:%M:%SZ}"}
+
     async def do(self, step: NextStep) -> str | None:
         """Returns who has run what, or None after a finding."""
         kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
@@ -107,15 +112,16 @@ class User:
         if other := re.search(r"only deploys new values or reverts drift; otherwise, run (.+)", step.get("why", "")):
             # A twin of the change under which it went live has nothing left to do.
             line = other[1] if is_live(self.model, self.release) else line
-        unknown = {*PLACEHOLDER.findall(line)} - _TYPED.keys()
+        typed = _TYPED | self._schedule()
+        unknown = {*PLACEHOLDER.findall(line)} - typed.keys()
         is_possible = person is not None and line and not unknown
         self.model.expect(19, f"{kind} can be done", is_possible, f"{step.get('who')} cannot do {step}")
         if not is_possible:
             return None
-        refusal = await self._run(person, line, _TYPED)
+        refusal = await self._run(person, line, typed)
         if true_outcome := re.search(r"such as --outcome (\w+)", refusal):
             # The reader has chosen the outcome, not Lockflight.
-            refusal = await self._run(person, line, _TYPED | {"OUTCOME": true_outcome[1]})
+            refusal = await self._run(person, line, typed | {"OUTCOME": true_outcome[1]})
         self.model.expect(19, f"{kind} is accepted", not refusal, f"{person} runs {line}: {refusal}")
         await self.stage.settle()
         return None if refusal else f"{person} runs {line}"
