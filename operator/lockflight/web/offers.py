@@ -33,6 +33,7 @@ from lockflight.operations.changes.states import (
     why_not_cancelable,
     why_not_editable,
 )
+from lockflight.operations.promotions.promoting import requires_change
 from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, RESPOND
 from lockflight.policy.history.migrations import may_follow
 from lockflight.policy.promotions.canaries.progress import paused_canaries
@@ -219,10 +220,10 @@ class StackOffers:
         link, runs = self._visit.link, set(map(highest_running, running))
         has_earlier = any(version_order(release.spec.version) < max(runs) for release in releases)
         # Under a change, a first deployment and new values have a way back, too.
-        has_way_back = has_earlier or (_has_change_control(target) and any(map(self._was_deployed, running)))
+        has_way_back = has_earlier or (requires_change(target) and any(map(self._was_deployed, running)))
         has_way_back = has_way_back and target.failed_migration(application) is None
         offers = [Offer("Roll back", link("rollback", *place), "danger", about)] if has_way_back else []
-        if not _has_change_control(target) or _RAISE not in self._rights:
+        if not requires_change(target) or _RAISE not in self._rights:
             return offers
         if has_way_back:
             offers.append(Offer("Emergency rollback", link("emergency", *place), "danger", about))
@@ -357,10 +358,6 @@ async def _namespaces_with(visit: Visit, right: tuple[str, str], namespaces: lis
     if await visit.person.may(Right(*right)):
         return namespaces
     return [held.namespace for held in await visit.person.may_each(Right(*right, name) for name in namespaces)]
-
-
-def _has_change_control(target: Environment) -> bool:
-    return target.spec.change_control is not None or target.spec.tier is Tier.PRODUCTION
 
 
 def _is_newer(release: Release, running: Sequence[TargetStatus]) -> bool:

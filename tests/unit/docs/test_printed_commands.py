@@ -27,6 +27,7 @@ MENTIONS = {
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
     "insight/common/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/approvals/agenda.py": ("which lockflight rule approve shows",),
+    "policy/common/commands.py": ("^lockflight -n x1 x1$",),
     "workflow/changes/surroundings.py": ("^lockflight -n x1 x1$",),
     "web/entrance.py": ("^lockflight ui$",),
 }

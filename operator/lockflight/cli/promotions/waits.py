@@ -6,11 +6,11 @@ from functools import cache
 from itertools import product
 
 from lockflight.api import reasons
-from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli.app import App
+from lockflight.insight.promotions.view import current_result
 from lockflight.insight.steps.wording import describe_standstill, describe_wait
 from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.common.objects import get, list_all, wait_for
@@ -41,7 +41,7 @@ def is_step_open(promotion: Promotion, step: str) -> bool:
     elif row is not None and (promotion.status.has_ended or row.state in ("Done", "Failed")):
         state = f"step {step} is {row.state}"
     elif promotion.status.has_ended or (row is None and status.phase is Phase.AWAITING_SIGN_OFF):
-        state = _result(promotion) if status.execution is None and _result(promotion) else f"it has no step {step}"
+        state = (status.execution is None and current_result(promotion)) or f"it has no step {step}"
     else:
         return False
     msg = f"promotion {name} is {status.phase}: {state}"
@@ -53,7 +53,7 @@ def wait_for_sign_off(app: App, name: str, timeout: timedelta) -> Promotion:
 
     def is_reached(promotion: Promotion) -> bool:
         if promotion.status.has_ended and promotion.status.phase is not Phase.SUCCEEDED:
-            msg = f"promotion {name} is {promotion.status.phase}: {_result(promotion)}"
+            msg = f"promotion {name} is {promotion.status.phase}: {current_result(promotion)}"
             raise CliError(msg)
         return promotion.status.phase in (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
 
@@ -98,11 +98,6 @@ def deployments_so_far(app: App, release: Release, environment: str) -> frozense
 def _into(app: App, release: Release, environment: str) -> list[Promotion]:
     promotions = list_for_application(app, Promotion, release.spec.application)
     return [each for each in promotions if each.spec.environment_ref.name == environment]
-
-
-def _result(promotion: Promotion) -> str:
-    result = find(promotion.status.conditions, reasons.SUCCEEDED)
-    return result.message if result else ""
 
 
 def _wait_until(

@@ -296,9 +296,7 @@ def freezes_in_schedule(
     known: dict[tuple[str, FreezeWindowSpec], tuple[FreezeTime, ...]] = {}
     for target, freezes in targets:
         apply = _applying(target, freezes, exempts)
-        for key, freeze in apply.items():
-            if key not in known:
-                known[key] = tuple(islice(freeze_times(freeze, period), _MAX_TIMES))
+        known |= {k: tuple(islice(freeze_times(f, period), _MAX_TIMES)) for k, f in apply.items() if k not in known}
         times = [time for key in apply for time in known[key]]
         closed = bool(times) and not uncovered_periods(period, (time.span for time in times))
         rows += [

@@ -52,10 +52,17 @@ def promote_command(stack: str, release: str, environment: str) -> str:
 
 
 def remove_command(
-    stack: str, application: str, environment: str, options: RemovalOptions | None = None, *, raises_change: bool
+    stack: str,
+    application: str,
+    environment: str,
+    options: RemovalOptions | None = None,
+    incident: str | None = None,
+    *,
+    raises_change: bool,
 ) -> str:
     """The command that removes an application, or hands it over."""
-    return f"lockflight -n {stack} {removal_words(application, environment, options, raises_change=raises_change)}"
+    words = removal_words(application, environment, options, incident, raises_change=raises_change)
+    return f"lockflight -n {stack} {words}"
 
 
 def removal_words(

@@ -287,5 +287,6 @@ def _newest_own_revisions(
 
 def with_newest_revisions(row: TargetStatus, newest: Mapping[str, int]) -> TargetStatus:
     """The target's status with the newest revisions that Lockflight made or is about to make."""
-    helm_revisions = tuple(HelmRevision(helm_release=name, revision=number) for name, number in sorted(newest.items()))
+    numbers = sorted({**{each.helm_release: each.revision for each in row.revisions}, **newest}.items())
+    helm_revisions = tuple(HelmRevision(helm_release=name, revision=number) for name, number in numbers)
     return row.with_fields(revisions=helm_revisions[:32])

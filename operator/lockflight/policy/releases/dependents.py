@@ -12,7 +12,7 @@ from lockflight.api.common import grouped
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.common.commands import removal_words
+from lockflight.policy.common.commands import remove_command
 from lockflight.policy.releases.versions import in_version_range, version_order
 
 
@@ -55,8 +55,7 @@ class Dependent(NamedTuple):
     def removal(self, environment: str, incident: str | None = None, *, raises_change: bool) -> str:
         """The command that removes it. In an ``incident``, a normal change would take too long."""
         stack, copy = self.release.metadata.namespace, RemovalOptions(left_in=self.left_in) if self.left_in else None
-        words = removal_words(self.application, environment, copy, incident, raises_change=raises_change)
-        return f"lockflight -n {stack} {words}"
+        return remove_command(stack, self.application, environment, copy, incident, raises_change=raises_change)
 
 
 def dependents_in(

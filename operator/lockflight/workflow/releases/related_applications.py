@@ -19,7 +19,6 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.history.targets import target_statuses
-from lockflight.policy.plans.model import Revision
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.rollback_order import GoingBack, ahead_of, is_moving
@@ -90,16 +89,9 @@ def neighbors_from_status(context: ReadContext, s: PartialInput) -> Mapping[str,
         return {}
     rows = {row.application: row for row in running_targets(context, s.environment) if s.environment.concerns(row)}
     names = _related_applications(context, s, s.release, s.environment)
-    return {
-        name: _with_joint_tests(
-            context,
-            s,
-            find_neighbor(
-                _place(context, s.environment, name), revisions_from_status(rows[name]) if name in rows else ()
-            ),
-        )
-        for name in names
-    }
+    revisions = {name: revisions_from_status(rows[name]) if name in rows else () for name in names}
+    neighbors = (find_neighbor(_place(context, s.environment, name), revisions[name]) for name in names)
+    return {each.application: _with_joint_tests(context, s, each) for each in neighbors}
 
 
 def _related_applications(
@@ -188,13 +180,6 @@ def running_targets(deps: ReadContext, environment: Environment) -> tuple[Target
     return deps.store.cached(("targets", stack, name), inputs, make)
 
 
-async def _read_revisions(
-    deps: Deps, stack: str, environment: str, name: str, target: str, *, fresh: bool
-) -> tuple[Revision, ...]:
-    adopted = deps.store.siblings(stack, name).adopted_helm_releases
-    return await read_revisions(deps, stack, environment, target, name, fresh=fresh, adopted=adopted)
-
-
 def _place(deps: ReadContext, environment: Environment, name: str) -> NeighborQuery:
     stack, environment_name = environment.metadata.namespace, environment.metadata.name
     return NeighborQuery(
@@ -224,12 +209,11 @@ async def _read_neighbor(
         if namespace is None or namespace.terminating or namespace.labels.get(STACK_LABEL) != stack:
             # The namespace does not belong to this stack.
             return find_neighbor(target_name, ())
-        neighbor = find_neighbor(
-            target_name, await _read_revisions(deps, stack, environment_name, name, target, fresh=fresh)
-        )
+        adopted = deps.store.siblings(stack, name).adopted_helm_releases
+        revisions = await read_revisions(deps, stack, environment_name, target, name, fresh=fresh, adopted=adopted)
     except PortError as error:
         return replace(find_neighbor(target_name, ()), problem=f"Helm's storage in {target}: {error}")
-    return _with_joint_tests(deps, s, neighbor)
+    return _with_joint_tests(deps, s, find_neighbor(target_name, revisions))
 
 
 def _with_joint_tests(deps: ReadContext, s: PartialInput, neighbor: RelatedApplication) -> RelatedApplication:

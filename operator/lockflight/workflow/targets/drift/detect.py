@@ -7,6 +7,7 @@ Each difference is also recorded as a "finding" in the target's ChangeRequest fo
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
+from operator import attrgetter
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -194,11 +195,8 @@ async def _write_drift(
     if not enabled and before is None and not environment.status.drift:
         return environment
     drift_condition = _condition(deps, environment, rows, enabled=enabled)
-    is_unchanged = before is not None and (before.status, before.reason, before.message) == (
-        drift_condition.status,
-        drift_condition.reason,
-        drift_condition.message,
-    )
+    said = attrgetter("status", "reason", "message")
+    is_unchanged = before is not None and said(before) == said(drift_condition)
     if is_unchanged and rows == environment.status.drift:
         return environment
     conditions = (
@@ -211,24 +209,18 @@ async def _write_drift(
     severity = Severity.NORMAL if environment.spec.tier.rank >= Tier.UAT.rank else Severity.WARNING
     for row in rows:
         if row.digest is not None and row.digest != digests.get((row.application, row.namespace)):
-            deps.events.emit(
-                environment,
-                severity,
-                reasons.DRIFTED,
-                f"{environment.describe_target(row)}: {_describe_drift(row)}",
-            )
+            deps.events.emit(environment, severity, reasons.DRIFTED, _describe_drift(environment, row))
     return environment
 
 
 def _condition(deps: Deps, environment: Environment, rows: Sequence[DriftStatus], *, enabled: bool) -> Condition:
-    drifted = [row for row in rows if row.state is DriftState.DRIFTED]
+    meta, drifted = environment.metadata, [row for row in rows if row.state is DriftState.DRIFTED]
     unknown = [row for row in rows if row.state is DriftState.UNKNOWN]
     if not enabled:
         reason, message = reasons.NOT_APPLICABLE, "spec.drift.mode is Off"
     elif drifted:
-        meta = environment.metadata
         reason = reasons.DRIFT_DETECTED
-        message = "; ".join(f"{environment.describe_target(row)}: {_describe_drift(row)}" for row in drifted)
+        message = "; ".join(_describe_drift(environment, row) for row in drifted)
         message += f"; see lockflight -n {meta.namespace} drift show --env {meta.name}"
     elif unknown:
         reason = reasons.CANNOT_EVALUATE
@@ -236,21 +228,14 @@ def _condition(deps: Deps, environment: Environment, rows: Sequence[DriftStatus]
     else:
         reason, message = reasons.UNCHANGED, ""
     status = True if drifted else None if unknown else False
-    return condition(
-        reasons.DRIFTED,
-        status,
-        reason,
-        message,
-        generation=environment.metadata.generation,
-        now=deps.clock.now(),
-    )
+    return condition(reasons.DRIFTED, status, reason, message, generation=meta.generation, now=deps.clock.now())
 
 
-def _describe_drift(row: DriftStatus) -> str:
+def _describe_drift(environment: Environment, row: DriftStatus) -> str:
     correction = f" (reverted {row.revert.tries} times; {row.revert.message})" if row.revert else ""
     fields = [f"{o.kind} {o.name}{f' {f.path}' if f.path else ''} {f.what}" for o in row.objects for f in o.fields]
-    unlisted = row.count - len(fields[:3])
-    return "; ".join(fields[:3]) + (f"; and {unlisted} more" if unlisted > 0 else "") + correction
+    more = f"; and {unlisted} more" if (unlisted := row.count - len(fields[:3])) > 0 else ""
+    return f"{environment.describe_target(row)}: {'; '.join(fields[:3])}{more}{correction}"
 
 
 async def record_differences(

@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
-from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
@@ -174,7 +173,7 @@ async def _revert_if_allowed(  # noqa: PLR0913
         )
         if not succeeded(result):
             message = await message_with_causes(deps, Awaited(target.namespace, job.helm_release), result, effective)
-            problems.append(f"{job.helm_release}: {redact(message, _secret_values(read))}")
+            problems.append(f"{job.helm_release}: {redact(message, read.planned.secrets if read.planned else ())}")
     deps.metrics.count(
         "drift_corrections_total",
         stack=environment.metadata.namespace,
@@ -281,19 +280,11 @@ async def _save(
     rows = tuple(row if environment.drift_of(row.application) is r else r for r in environment.status.drift)
     status = environment.status.with_fields(drift=rows)
     if new_revisions:
-        targets = tuple(
-            with_newest_revisions(t, {**{r.helm_release: r.revision for r in t.revisions}, **new_revisions})
-            if t is environment.target_of(row.application)
-            else t
-            for t in status.targets
-        )
+        own = environment.target_of(row.application)
+        targets = tuple(with_newest_revisions(t, new_revisions) if t is own else t for t in status.targets)
         status = status.with_fields(targets=targets)
     written = await write_status(deps, environment, status, guarded=True)
     return written.in_cluster(environment.cluster)
-
-
-def _secret_values(read: gatherer.Gathered) -> Sequence[Mapping[str, Any]]:
-    return read.planned.secrets if read.planned is not None else ()
 
 
 async def _remaining_drift(
