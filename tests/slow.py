@@ -183,11 +183,21 @@ BROAD = (
     "tests/unit/operations/*",
     # Many cases of what shorter tests of ``make test`` also run.
     "tests/integration/admission/test_further_namespaces.py",
+    "tests/integration/admission/test_profiles.py",
+    "tests/integration/admission/test_selftest.py",
     "tests/unit/policy/supply_chain/test_source.py",
     # It needs a program that ``make test`` does not compile.
     "tests/unit/admission/test_old_servers.py",
-    # `make test-dates` runs `make test` under this tool, which cannot run under itself.
-    "tests/unit/suites/test_as_of.py",
+    # Our own tools, and that the fakes behave like what they stand for.
+    "tests/contract/*",
+    "tests/unit/api/test_crdgen.py",
+    "tests/unit/demo/*",
+    "tests/unit/devcluster/*",
+    "tests/unit/test_locks.py",
+    "tests/unit/test_mutation.py",
+    "tests/unit/test_pytest_options.py",
+    # `make test-dates` runs `make test` under one of these tools, which cannot run under itself.
+    "tests/unit/suites/*",
 )
 """Patterns for ``make test-core``, apart from what is ``SLOW``. New scenarios thus stay out of ``make test``."""
 
@@ -217,7 +227,6 @@ EXCEPT = (
     "tests/workflow/supply_chain/test_reviews.py",
     "tests/workflow/approvals/test_revoked_permissions.py",
     "tests/workflow/promotions/test_rollbacks.py",
-    "tests/workflow/test_scenarios.py",
     "tests/workflow/audit/test_sealing.py",
     "tests/workflow/targets/test_selftest.py",
     "tests/workflow/supply_chain/test_sources.py",
