@@ -14,7 +14,7 @@ from lockflight.api.release import Release
 from lockflight.cli.app import App
 from lockflight.cli.rules.process_sources import Roles, Source
 from lockflight.insight.rules.process.conflicts import RuleConflict
-from lockflight.insight.rules.process.rules import Process
+from lockflight.insight.rules.process.rules import Process, is_processed, name_of
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import list_all
 from lockflight.policy.rules.unknown_names import (
@@ -36,26 +36,18 @@ def unknown_names(
     The operator sees all releases and roles, so its answer stands for a stored object that the files do not change.
     Only its warnings are checked again, because the files may bring what was missing.
     """
-    stored = {_name(each): each for each in _stored(app, cluster)} if cluster else {}
-    given = {_name(each): each for source in files for each in source.objects()}
-    accepted = [each for each in stored.values() if _is_processed(each) and not names_warning(each)]
+    stored = {name_of(each): each for each in _stored(app, cluster)} if cluster else {}
+    given = {name_of(each): each for source in files for each in source.objects()}
+    accepted = [each for each in stored.values() if is_processed(each) and not names_warning(each)]
     known = _KnownNames(process, cluster, files, accepted)
     for name, obj in (stored | given).items():
         same = stored[name] if name in stored and stored[name].spec == obj.spec else None
-        if same is not None and _is_processed(same) and not (names_warning(same) and known.can_check_again):
+        if same is not None and is_processed(same) and not (names_warning(same) and known.can_check_again):
             message = names_warning(same)
         else:
             message = describe_unknown(references_of(obj), partial(known.names, obj.metadata.namespace or process.root))
         if message:
             yield RuleConflict(name, message if cluster else f"according to these files, {message}", is_conflict=False)
-
-
-def _name(obj: Living) -> str:
-    return f"{obj.kind} {obj.metadata.namespace}/{obj.metadata.name}"
-
-
-def _is_processed(obj: Living) -> bool:
-    return obj.status.observed_generation == obj.metadata.generation
 
 
 def _stored(app: App, cluster: Source) -> Iterator[Living]:

@@ -116,9 +116,7 @@ def _was_backed_out(each: Deployment) -> bool:
     """Whether a failed deployment has undone its changes in the cluster in which it stopped."""
     if each.remediation not in ("Rollback", "Uninstall") or each.finished_at is None:
         return False
-    if each.left:
-        return all(part.verified for part in each.left)
-    return each.is_undone or any(wave.state == "RolledBack" for wave in each.waves)
+    return all(part.verified for part in each.left) if each.left else each.is_undone_where_it_stopped
 
 
 def _has_failed(each: Deployment) -> bool:

@@ -111,6 +111,11 @@ class Deployment(NamedTuple):
         return self.finished_at is not None and not self.has_left_changes
 
     @property
+    def is_undone_where_it_stopped(self) -> bool:
+        """Whether its last cluster is as it was before. Earlier ones may keep the release."""
+        return self.is_undone or any(wave.state == "RolledBack" for wave in self.waves)
+
+    @property
     def has_settled(self) -> bool:
         """Whether it no longer works on its target."""
         has_ended = self.phase is not None and self.phase.final

@@ -282,8 +282,7 @@ def _may_be_at(damaged: Applied, start: Applied) -> bool:
 
 def _may_have_changed(deployment: Deployment) -> bool:
     """Whether a deployment in one cluster may have left a change in what runs there."""
-    is_backed_out = deployment.is_undone or any(each.state == "RolledBack" for each in deployment.waves)
-    return not (is_backed_out or deployment.removes_old_copy)
+    return not (deployment.is_undone_where_it_stopped or deployment.removes_old_copy)
 
 
 def _is_deployed(deployment: Deployment) -> bool:

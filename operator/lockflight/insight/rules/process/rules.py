@@ -13,6 +13,7 @@ from lockflight.api import reasons
 from lockflight.api.common import RoleCount, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.models import Living
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.steps.stack_objects import StackObjects
@@ -32,9 +33,9 @@ def key_of(rule: Rule) -> RuleKey:
     return rule.kind, rule.metadata.namespace, rule.metadata.name
 
 
-def name_of(rule: Rule) -> str:
+def name_of(obj: Living) -> str:
     """Such as ``Environment payments/production``."""
-    return f"{rule.kind} {rule.metadata.namespace}/{rule.metadata.name}"
+    return f"{obj.kind} {obj.metadata.namespace}/{obj.metadata.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +124,7 @@ class Process:
         pending = []
         for rule in self.rules:
             needs, status = self.rule_approvals.get(key_of(rule), ()), rule.status
-            is_counted = _is_processed(rule) and status.approvals_summary is not None
+            is_counted = is_processed(rule) and status.approvals_summary is not None
             missing = (status.missing_approvals or ()) if is_counted else needs
             if missing:
                 pending.append(PendingRule(rule, tuple(missing), is_counted))
@@ -134,8 +135,9 @@ def is_rejected(rule: Rule) -> bool:
     """Whether somebody has rejected the current version of a rule."""
     approved = find(rule.status.conditions, reasons.APPROVED)
     rejections = (reasons.RULES_REJECTED, reasons.CATALOG_REJECTED)
-    return _is_processed(rule) and approved is not None and approved.reason in rejections
+    return is_processed(rule) and approved is not None and approved.reason in rejections
 
 
-def _is_processed(rule: Rule) -> bool:
-    return rule.status.observed_generation == rule.metadata.generation
+def is_processed(obj: Living) -> bool:
+    """Whether the status is about this version of the spec."""
+    return obj.status.observed_generation == obj.metadata.generation
