@@ -119,7 +119,7 @@ async def _take_printed_steps(company, stop):
             return
         assert step["action"] != "End", step
         people = _HOLDERS.get(step["who"]) or (stop.by if step["action"] == "Unhold" else "jo",)
-        person = people[taken.count(step["command"]) % len(people)]
+        person = next(each for each in people if each not in step.get("barred", ()))
         words = (PLACEHOLDER.sub(lambda found: TYPED[found[0]], each) for each in shlex.split(step["command"])[1:])
         await command(company, person, shlex.join(words))
         taken.append(step["command"])

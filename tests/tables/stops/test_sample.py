@@ -26,6 +26,7 @@ SAMPLE = (
     ("application_hold", "yaml", "typo"),
     ("environment_freeze", "yaml", "typo"),
     ("application_freeze", "page", "typo"),
+    ("application_freeze", "command", "end"),
     ("train_hold", "yaml", "config_release_on_next_train"),
     ("drop", "yaml", "typo"),
     ("postponement", "command", "emergency"),
