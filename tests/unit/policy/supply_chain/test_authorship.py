@@ -2,11 +2,11 @@
 
 import pytest
 
-from lockflight.api.environment import TargetStatus
+from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import ComponentStatus, Promotion
 from lockflight.policy.history.target_status import revision_ledger, without_foreign_labels
 from lockflight.policy.plans.model import HelmStatus, Revision
-from tests.unit.policy.builders import promotion
+from tests.unit.policy.builders import NOW, promotion
 
 API = "payments-api"
 
@@ -21,12 +21,10 @@ def made(name: str, *numbers: int, remediation: str | None = None) -> Promotion:
 
 
 def target(number: int, promotion_uid: str = "uid-one") -> TargetStatus:
-    return TargetStatus.model_construct(revisions=(_Row(API, number),), promotion_uid=promotion_uid)
-
-
-class _Row:
-    def __init__(self, helm_release: str, revision: int) -> None:
-        self.helm_release, self.revision = helm_release, revision
+    revisions = (HelmRevision(helm_release=API, revision=number),)
+    return TargetStatus.model_construct(
+        application="payments", deployed_at=NOW, revisions=revisions, promotion_uid=promotion_uid
+    )
 
 
 def revision(number: int, uid: str) -> Revision:
