@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from lockflight.api.removals import RemovalOptions
 from lockflight.policy.common import commands
 from tests.documents import ROOT
 from tests.printed import VALUE, commands_in, problem_of
@@ -134,6 +135,16 @@ def test_every_command_that_the_program_prints_is_complete_and_names_its_namespa
     assert not problems, "\n".join(problems)
     assert not unused
     assert count > 120
+
+
+@pytest.mark.parametrize("options", [None, RemovalOptions(left_in="old"), RemovalOptions(keep_running=True)])
+@pytest.mark.parametrize("raises_change", [False, True])
+def test_each_form_of_a_removal_is_complete(options, raises_change) -> None:
+    """Its words are put together in another function, where the search above does not see them."""
+    for incident in (None, VALUE) if options is None or options.left_in else (None,):
+        text = commands.remove_command(VALUE, VALUE, VALUE, options, incident, raises_change=raises_change)
+        (command,) = commands_in(text)
+        assert (" ".join(command), problem_of(command)) == (text, None)
 
 
 def test_no_text_of_the_program_or_of_a_template_fills_in_that_a_test_has_passed() -> None:
