@@ -2,9 +2,10 @@
 
 import pytest
 
+from lockflight.workflow.runtime.keys import Key
 from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.played_once import played_once
-from tests.workflow.promotions.test_leaving import hand_over, promoted
+from tests.workflow.promotions.test_leaving import hand_over, promoted, targets
 from tests.workflow.promotions.test_left_by_a_failure import bring, first_release
 from tests.workflow.releases.test_neighbors_in_rare_states import say
 from tests.workflow.releases.test_requires import NEEDS, ledger, stack
@@ -114,6 +115,42 @@ async def test_a_requirement_on_the_old_name_counts_for_the_new_one(fake: FakeWo
     assert await promoted(fake, "payments-1.1.0", "again") == "Succeeded"
     await fake.advance(minutes=1)
     assert await fake.phase("breaks") == "Succeeded"
+
+
+async def test_a_rollback_under_way_counts_with_its_requirement_on_the_old_name(fake: FakeWorld) -> None:
+    await required(fake)
+    await fake.edit("Environment", "integration", target={"namespaces": {"books": "ledger-integration"}})
+    await promoted(fake, await fake.release("1.1.0"), "free")
+    await hand_over(fake, "ledger-1.2.0")
+    breaks = await books(fake, "2.0.0")
+    await fake.settle()
+    await fake.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await fake.until_hanging()
+    await fake.promote(breaks, "integration", name="breaks")
+    await fake.watch()
+    await fake.process.process_key(Key("Promotion", fake.stack, "breaks"))
+    fake.may_continue.set()
+    await fake.task
+    await fake.advance(minutes=1)
+    assert (await fake.phase("back"), await fake.phase("breaks")) == ("Succeeded", "Waiting")
+
+
+async def test_a_group_takes_its_order_from_a_requirement_on_the_old_name(fake: FakeWorld) -> None:
+    await first_release(fake)
+    await fake.edit("Environment", "production", target={"namespaces": {"books": "ledger-production"}})
+    await bring(fake, await ledger(fake, "1.2.0"))
+    await bring(fake, await fake.release("1.1.0", requires=NEEDS), "Manual")
+    await bring(fake, await fake.release("1.2.0"), "HelmRollback")
+    await say(fake, "remove ledger --env production --keep-running --reason Renamed --assessment Idle")
+    await fake.approve("ledger-1.2.0-production-remove")
+    await fake.advance(minutes=1)
+    await say(fake, "rollback payments --env production --yes --reason Slow")
+    assert await targets(fake, "production") == [("payments-1.1.0", "payments-production")]
+
+    breaks, free = await books(fake, "2.0.0"), await fake.release("1.3.0")
+    group = [await bring(fake, own, "Manual", together=[other]) for own, other in ((breaks, free), (free, breaks))]
+    await fake.advance(minutes=5)
+    assert [await fake.phase(each) for each in group] == ["Succeeded", "Succeeded"]
 
 
 async def test_a_group_foresees_the_copy_that_its_own_move_leaves(fake: FakeWorld) -> None:

@@ -234,6 +234,7 @@ def _deployment_order(releases: Sequence[Release], group: Companions) -> tuple[l
 def _broken(release: Release, before: Sequence[Release], group: Companions) -> list[Dependent]:
     """What the release would break, once those ``before`` it are deployed."""
     application, replaced = release.spec.application, {each.spec.application for each in before}
-    own = (each for each in group.dependents if each.needs == application)
+    names = group.names.get(application, (application,))
+    own = (each for each in group.dependents if each.needs in names)
     staying = (each for each in own if each.left_in or each.is_moving or each.application not in replaced)
-    return broken_by(release, (*staying, *(Dependent(each, application) for each in before)))
+    return broken_by(release, (*staying, *(Dependent(each, name) for each in before for name in names)))

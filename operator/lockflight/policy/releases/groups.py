@@ -60,6 +60,8 @@ class Companions:
     unverified: frozenset[str] = frozenset()
     dependents: tuple[Dependent, ...] = ()
     """Who needs the applications of the group."""
+    names: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """By application of the group: its present and former names, under which others may require it."""
 
 
 def can_wait_for_others(change: ChangeRequest) -> bool:

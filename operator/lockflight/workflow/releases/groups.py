@@ -25,6 +25,7 @@ from lockflight.policy.releases.groups import (
     group_of,
     own_names,
 )
+from lockflight.policy.releases.services import service_of
 from lockflight.policy.releases.versions import version_order
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Store
@@ -64,10 +65,11 @@ def _with_progress(
     promotions = {
         each: [p for p in store.promotions_of(stack, each) if p.spec.environment_ref.name == name] for each in named
     }
+    names = {each: service_of(environment, release).names for each, release in named.items()}
     # Only what never changes is used: application, version, and requirements.
     with store.without_tracking():
         releases = {each.metadata.name: each for each in store.list(Release, stack)}
-        requiring = {each: store.requiring(stack, each) for each in named}
+        requiring = {each: store.requiring(stack, each) for own in names.values() for each in own}
     targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
     # A companion that somebody has replaced by hand counts as taken back.
     in_place = [
@@ -96,8 +98,9 @@ def _with_progress(
         },
         unverified=frozenset(row.application for row in targets if not row.is_verified),
         dependents=tuple(
-            found for each in named for found in dependents_in(environment, each, requiring[each], targets)
+            found for each in requiring for found in dependents_in(environment, each, requiring[each], targets)
         ),
+        names=names,
     )
 
 

@@ -98,10 +98,10 @@ def _related_applications(
     deps: ReadContext, s: PartialInput, release: Release, environment: Environment
 ) -> tuple[str, ...]:
     """The applications that the release requires, or that may require it. A release that is removed needs nothing."""
-    application, removal = release.spec.application, s.request.action is Action.REMOVE
+    own, removal = service_of(environment, release).names, s.request.action is Action.REMOVE
     names = set() if removal else {row.application for row in release.spec.requires}
     names.update(each.application for each in dependents_of(deps, environment, release))
-    requiring = {each.metadata.name: each.spec.application for each in deps.store.requiring(s.stack, application)}
+    requiring = {e.metadata.name: e.spec.application for name in own for e in deps.store.requiring(s.stack, name)}
     for other in set(requiring.values()):
         candidates = [
             each.spec.release_ref.name
