@@ -106,7 +106,7 @@ def test_the_matching_open_change_is_used() -> None:
 
 def test_an_application_that_is_not_running_is_an_error() -> None:
     result = run(api(), "remove", "ledger", "--env", "production")
-    assert (result.exit_code, "ledger does not run in production, where payments runs" in result.stderr) == (1, True)
+    assert (result.exit_code, "ledger does not run in production, which has payments" in result.stderr) == (1, True)
 
 
 def test_a_promotion_that_just_ended_counts_as_running() -> None:

@@ -93,6 +93,7 @@ async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_asse
     await company.advance(minutes=5)
     why = " ".join(company.read("why", "inc-1").stdout.split())
     assert re.search("ratify change inc-1.* still to settle.*Ratification", why)
+    assert why.count("still to settle") == 1
     (review,) = (
         each for each in (await company.status("ChangeRequest", "inc-1"))["nextSteps"] if each["action"] == "Review"
     )

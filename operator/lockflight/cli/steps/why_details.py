@@ -213,7 +213,8 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
     authorized = find(change.status.conditions, AUTHORIZED)
     if phase is ChangePhase.SCHEDULED and authorized is not None and authorized.status == "False":
         output.line(f"it may not be carried out now: {authorized.message}", 2)
-    if debts:
+    # In review, the message has listed them.
+    if debts and phase is not ChangePhase.REVIEW:
         output.line(
             f"still to settle: {', '.join(describe_debt(each, app.now()) for each in in_working_order(debts))}", 2
         )

@@ -55,9 +55,9 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
         raise CliError(msg, advice=f"promote a release, or in an incident, run {command}")
     applications = ", ".join([*known, *(f"perhaps {each.application}" for each in unknown)]) or "nothing"
     if application:
-        msg = f"{application} does not run in {name}, where {applications} runs"
+        msg = f"{application} does not run in {name}, which has {applications}"
         raise NothingRunsError(msg)
-    msg = f"in {name} runs {applications}: choose the application with --application, or the release with --to"
+    msg = f"{name} has {applications}: choose the application with --application, or the release with --to"
     raise CliError(msg)
 
 
