@@ -340,7 +340,7 @@ CLUSTERS = environment(
         "the named one": (TWO, "cards", "7.0.0"),
         "one of two": (TWO, None, Refused("--application")),
         "one that does not run": (FIRST, "cards", Refused("cards does not run")),
-        "nothing": ([environment()], None, Refused("runs nothing")),
+        "nothing": ([environment()], None, Refused("has nothing")),
         "what a promotion has just deployed": (
             [*FIRST, release("3.0.0"), promotion("3.0.0", 1, components=[DEPLOYED])],
             None,
