@@ -92,13 +92,6 @@ def _leads_beyond(step: NextStep, promotion: Manifest) -> bool:
     return is_for_production and promotion["spec"]["environmentRef"]["name"] != PRODUCTION
 
 
-def _is_left_over(step: NextStep, change: Manifest) -> bool:
-    """A change that was carried out, and owes nothing, waits neither for a test upstream nor for an unused twin."""
-    subject = step["object"]
-    is_on_twin = subject["kind"] == "ChangeRequest" and subject["name"] != change["metadata"]["name"]
-    return subject["kind"] == "Promotion" or (is_on_twin and step["action"] == "End")
-
-
 def check_statuses(user: User) -> None:
     """Whatever is open has a step, and the first one is the same everywhere."""
     model, first = user.model, user.steps()[:1]
@@ -110,8 +103,9 @@ def check_statuses(user: User) -> None:
     if promotion and first and _leads_beyond(first[0], promotion):
         promotion = None
     for each in filter(None, (promotion, *_open_changes(user)[-1:])):
+        # A change that was carried out, and owes nothing, does not wait for a test that is still open upstream.
         is_done = each["status"].get("phase") == "Review" and not each["status"].get("debts")
-        relevant = [step for step in user.steps() if not (is_done and _is_left_over(step, each))]
+        relevant = [step for step in user.steps() if not is_done or step["object"]["kind"] != "Promotion"]
         for own, common in zip(steps_of(each), relevant[:1], strict=False):
             message = f"{each['metadata']['name']} says {described(own)}, and its release {described(common)}"
             model.expect(12, f"the same step in a {each['kind']}", identity(own) == identity(common), message)
