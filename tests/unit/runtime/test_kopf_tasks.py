@@ -1,5 +1,6 @@
 """Starting Kopf's tasks in a pod."""
 
+import asyncio
 import getpass
 
 import kopf
@@ -16,6 +17,15 @@ async def test_watches_start_without_an_entry_in_etc_passwd(monkeypatch: pytest.
         raise KeyError(msg)
 
     monkeypatch.setattr(getpass, "getuser", nameless)
-    watches = Watches(kopf.OperatorRegistry(), kopf.OperatorSettings())
+    registry, logs_in = kopf.OperatorRegistry(), asyncio.Event()
+
+    @kopf.on.login(registry=registry)
+    async def log_in(**_: object) -> None:
+        """It never ends, because Kopf would then look for the API server, and log that it cannot."""
+        logs_in.set()
+        await asyncio.Event().wait()
+
+    watches = Watches(registry, kopf.OperatorSettings())
     await watches.start()
+    await asyncio.wait_for(logs_in.wait(), 30)
     await watches.stop(5)
