@@ -135,7 +135,8 @@ async def test_a_rollback_under_way_counts_with_its_requirement_on_the_old_name(
     assert (await fake.phase("back"), await fake.phase("breaks")) == ("Succeeded", "Waiting")
 
 
-async def test_a_group_takes_its_order_from_a_requirement_on_the_old_name(fake: FakeWorld) -> None:
+@played_once
+async def old_name_is_required_in_production(fake: FakeWorld) -> None:
     await first_release(fake)
     await fake.edit("Environment", "production", target={"namespaces": {"books": "ledger-production"}})
     await bring(fake, await ledger(fake, "1.2.0"))
@@ -147,6 +148,22 @@ async def test_a_group_takes_its_order_from_a_requirement_on_the_old_name(fake: 
     await say(fake, "rollback payments --env production --yes --reason Slow")
     assert await targets(fake, "production") == [("payments-1.1.0", "payments-production")]
 
+
+async def test_an_emergency_lets_go_first_what_ends_a_requirement_on_the_old_name(fake: FakeWorld) -> None:
+    await old_name_is_required_in_production(fake)
+    await bring(fake, await books(fake, "1.3.0"), "Manual")
+    await say(fake, f"emergency deploy {await books(fake, '2.0.0')} --env production --incident INC-1 --name fix")
+    await fake.approve("fix", "erin", role="ecab")
+    await fake.advance(minutes=1)
+    assert await fake.gate("books-2.0.0-production", "Requires") == "BreaksDependent"
+    fitting = await fake.release("1.3.0", requires=[{"application": "books", "version": ">=1.3"}])
+    first = await bring(fake, fitting, "Manual")
+    await fake.advance(minutes=5)
+    assert [await fake.phase(each) for each in (first, "books-2.0.0-production")] == ["Succeeded", "Succeeded"]
+
+
+async def test_a_group_takes_its_order_from_a_requirement_on_the_old_name(fake: FakeWorld) -> None:
+    await old_name_is_required_in_production(fake)
     breaks, free = await books(fake, "2.0.0"), await fake.release("1.3.0")
     group = [await bring(fake, own, "Manual", together=[other]) for own, other in ((breaks, free), (free, breaks))]
     await fake.advance(minutes=5)

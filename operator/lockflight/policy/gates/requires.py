@@ -245,7 +245,7 @@ def _broken(inputs: GateInput, n: RelatedApplication) -> list[Dependent]:
     """What the promotion would break of the neighbor. Helm's storage, not the status, says what runs in its target."""
     names, unknown = inputs.effective.names_of(inputs.release), [n.application] if n.problem else []
     running = (Dependent(each, name) for each in _in_place(n) for name in names)
-    others = (e for name in names for e in dependents_in(inputs.environment, name, n.releases.values(), (), unknown))
+    others = dependents_in(inputs.environment, names, n.releases.values(), (), unknown)
     coming = (Dependent(each, names[0]) for _, each in n.pending_releases if inputs.removal)
     return broken_by(None if inputs.removal else inputs.release, (*running, *others, *coming))
 

@@ -89,13 +89,15 @@ def _needs(one: Planned, other: Planned, runs: Release | None, *, is_unverified:
     own, theirs = one.release.spec, other.release.spec
     if theirs.application == own.application:
         return False
-    is_refused = any(each.application == theirs.application and each.refuses(one.result) for each in one.dependents)
+    dependents = (each for each in one.dependents if each.application == theirs.application)
+    refused_as = {each.needs for each in dependents if each.refuses(one.result)}
     if other.removes:
-        return is_refused or theirs.application in one.takes_over
+        return bool(refused_as) or theirs.application in one.takes_over
     named = (each.spec.version for each in one.group if each.spec.application == theirs.application)
     if any(version_order(each) <= version_order(theirs.version) for each in named):
         return True
     is_required = not one.removes and any(each.application == theirs.application for each in own.requires)
     is_missing = is_required and (is_unverified or not accepts(one.release, theirs.application, runs))
     brings_it = is_missing and accepts(one.release, theirs.application, other.release)
-    return brings_it or (is_refused and accepts(other.release, own.application, one.result))
+    makes_room = all(accepts(other.release, name, one.result) for name in (own.application, *refused_as))
+    return brings_it or (bool(refused_as) and makes_room)

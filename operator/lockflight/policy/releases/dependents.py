@@ -5,6 +5,7 @@ next deployer may have replaced or deleted it, and no promotion could ever end i
 """
 
 from collections.abc import Collection, Iterable, Iterator
+from itertools import product
 from typing import NamedTuple
 
 from lockflight.api.address import cluster_of
@@ -60,12 +61,12 @@ class Dependent(NamedTuple):
 
 def dependents_in(
     environment: Environment,
-    application: str,
+    names: tuple[str, ...],
     releases: Iterable[Release],
     rows: Collection[TargetStatus],
     unknown: Collection[str] | None = None,
 ) -> Iterator[Dependent]:
-    """Yield those of ``releases`` that need the application there. ``rows`` say what runs.
+    """Yield those of ``releases`` that need an application there under any of its ``names``. ``rows`` say what runs.
 
     Of the ``unknown`` applications, by default those of the status, every release may run, down to the lowest one that
     the environment lists.
@@ -76,7 +77,7 @@ def dependents_in(
     by_application = grouped(rows, lambda row: row.application)
     # In a cluster that the environment has left, nothing is deployed anymore.
     copies = [row for row in environment.status.left_behind or () if environment.deploys_to(cluster_of(row.namespace))]
-    for release in releases:
+    for release, application in product(releases, names):
         name, allowed = release.spec.application, required_version(release, application)
         if allowed is None:
             continue

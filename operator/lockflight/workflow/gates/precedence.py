@@ -122,9 +122,9 @@ def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, 
     stack, name, rows = environment.metadata.namespace, environment.metadata.name, environment.status.targets
 
     def planned(release: Release, group: tuple[Release, ...] = (), *, removes: bool) -> Planned:
-        application = release.spec.application
-        dependents = dependents_in(environment, application, store.requiring(stack, application), rows)
-        return Planned(release, removes, group, service_of(environment, release).takes_over, tuple(dependents))
+        service = service_of(environment, release)
+        dependents = dependents_in(environment, service.names, store.requiring(stack, service.names), rows)
+        return Planned(release, removes, group, service.takes_over, tuple(dependents))
 
     lists = [
         each for each in store.by_index(ChangeRequest, Index.CHANGES_TOGETHER, stack, name) if can_wait_for_others(each)

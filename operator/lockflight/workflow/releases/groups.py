@@ -69,7 +69,7 @@ def _with_progress(
     # Only what never changes is used: application, version, and requirements.
     with store.without_tracking():
         releases = {each.metadata.name: each for each in store.list(Release, stack)}
-        requiring = {each: store.requiring(stack, each) for own in names.values() for each in own}
+        requiring = {own: store.requiring(stack, own) for own in names.values()}
     targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
     # A companion that somebody has replaced by hand counts as taken back.
     in_place = [
@@ -98,7 +98,7 @@ def _with_progress(
         },
         unverified=frozenset(row.application for row in targets if not row.is_verified),
         dependents=tuple(
-            found for each in requiring for found in dependents_in(environment, each, requiring[each], targets)
+            each for own in requiring for each in dependents_in(environment, own, requiring[own], targets)
         ),
         names=names,
     )

@@ -101,7 +101,7 @@ def _related_applications(
     own, removal = service_of(environment, release).names, s.request.action is Action.REMOVE
     names = set() if removal else {row.application for row in release.spec.requires}
     names.update(each.application for each in dependents_of(deps, environment, release))
-    requiring = {e.metadata.name: e.spec.application for name in own for e in deps.store.requiring(s.stack, name)}
+    requiring = {each.metadata.name: each.spec.application for each in deps.store.requiring(s.stack, own)}
     for other in set(requiring.values()):
         candidates = [
             each.spec.release_ref.name
@@ -118,14 +118,14 @@ def _related_applications(
 
 def dependents_of(context: ReadContext, environment: Environment, subject: Release | str) -> list[Dependent]:
     """Who needs the application there under any of its names, according to the statuses."""
-    store, stack = context.store, environment.metadata.namespace
-    requiring = {name: store.requiring(stack, name) for name in service_of(environment, subject).names}
-    for other in {each.spec.application for releases in requiring.values() for each in releases}:
+    store, stack, names = context.store, environment.metadata.namespace, service_of(environment, subject).names
+    requiring = store.requiring(stack, names)
+    for other in {each.spec.application for each in requiring}:
         store.promotions_of(stack, other)
     # Only the promotions that were read above matter.
     with store.without_tracking():
-        rows = running_targets(context, environment) if any(requiring.values()) else ()
-    return [each for name, releases in requiring.items() for each in dependents_in(environment, name, releases, rows)]
+        rows = running_targets(context, environment) if requiring else ()
+    return list(dependents_in(environment, names, requiring, rows))
 
 
 def verified_alongside(
@@ -144,7 +144,9 @@ def verified_alongside(
     related = {
         each.application for own in deps.store.siblings(stack, application).values() for each in own.spec.requires
     }
-    related.update(each.spec.application for each in deps.store.requiring(stack, application))
+    related.update(
+        each.spec.application for each in deps.store.requiring(stack, service_of(environment, application).names)
+    )
     return verified_neighbors([row for name, row in clear.items() if name != application], deployed_at, related)
 
 

@@ -176,9 +176,10 @@ class Store:
             self._reads.note(key_of(match))
         return match
 
-    def requiring(self, stack: str, application: str) -> Sequence[Release]:
-        """The releases that require the application, wherever they are."""
-        return self.by_index(Release, Index.RELEASES_REQUIRING, stack, application)
+    def requiring(self, stack: str, names: tuple[str, ...]) -> Sequence[Release]:
+        """The releases that require an application under one of these names, wherever they are."""
+        found = (each for name in names for each in self.by_index(Release, Index.RELEASES_REQUIRING, stack, name))
+        return tuple({each.metadata.name: each for each in found}.values())
 
     def promotions_of(self, namespace: str, application: str) -> tuple[Promotion, ...]:
         """All promotions of an application's releases."""
