@@ -318,6 +318,12 @@ HISTORIES = {
         step("abort", release="first"),
         step("follow", release="first"),
     ),
+    "a promotion that awaits a sign-off says that production refuses its release": (
+        Settings(),
+        step("approve_rules"),
+        step("build", release="first", flaw="develop"),
+        step("follow", release="first"),
+    ),
     "an expired change gets a new schedule": (
         Settings(),
         step("approve_rules"),

@@ -110,3 +110,17 @@ async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_asse
     assert "Never assessed" in company.read("report", "change", "inc-1").stdout
     await company.run("cora", f"{review} --security-impact none --yes")
     assert "none (stated afterward, in the review by cora)" in company.read("report", "change", "inc-1").stdout
+
+
+async def test_testers_are_not_asked_first_once_the_emergency_was_rolled_back(company: Company) -> None:
+    fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await company.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --name inc-1 --timeout 0s")
+    await company.approve("inc-1", "erin", role="ecab")
+    await company.advance(minutes=5)
+    assert (await company.status("Promotion", f"{fix}-system-test"))["nextSteps"][0]["action"] == "SignOff"
+
+    await company.run("jo", "rollback payments --env production --reason Worse --yes")
+    await company.advance(minutes=5)
+    first, *others = (await company.status("Promotion", f"{fix}-system-test"))["nextSteps"]
+    assert first == (await company.status("Release", fix))["nextSteps"][0]
+    assert (first["insteadOf"], [(each["action"], "later" in each) for each in others]) == (fix, [("SignOff", False)])

@@ -372,6 +372,18 @@ async def test_the_unused_twin_of_an_emergency_is_to_be_canceled(company):
     assert not [each for each in others if each["object"]["name"] == "twin" or "to production" in each["what"]]
 
 
+async def test_a_change_that_was_carried_out_names_its_unused_twin_like_its_release(company):
+    await accepted_candidate(company)
+    await company.run("jo", f"{NEW} payments-1.1.0 --name twin")
+    await company.until("2027-02-23")
+    canceling, review = await steps(company, "ChangeRequest", "payments-1.1.0-production")
+    assert canceling == (await steps(company, "Release", "payments-1.1.0"))[0]
+    assert (canceling["object"]["name"], review["action"]) == ("twin", "Review")
+
+    await company.run("jo", "change cancel twin --reason Unused")
+    assert await steps(company, "ChangeRequest", "payments-1.1.0-production") == [review]
+
+
 async def test_of_two_changes_for_a_rollback_the_step_names_the_approved_one(company):
     await accepted_candidate(company)
     await company.until("2027-02-23")

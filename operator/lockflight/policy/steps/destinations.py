@@ -71,6 +71,12 @@ def is_candidate(in_stack: ReleaseInStack) -> bool:
     )
 
 
+def is_promoted_to_production(in_stack: ReleaseInStack) -> bool:
+    """Whether the release has an open promotion to production, which then says how it goes on."""
+    names = (each.spec.environment_ref.name for each in in_stack.promotions if not each.status.has_ended)
+    return any(each.spec.tier is Tier.PRODUCTION for each in filter(None, map(in_stack.environments.get, names)))
+
+
 def is_unrecorded(in_stack: ReleaseInStack, environment: str, now: datetime) -> bool:
     """Whether a promotion has just succeeded there, which the release or its change does not show yet.
 

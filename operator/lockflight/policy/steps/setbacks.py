@@ -24,6 +24,7 @@ from lockflight.policy.releases.versions import build_order, parse_version, vers
 from lockflight.policy.rules.approval_steps import purpose_of_edit
 from lockflight.policy.rules.edits import rejection_of
 from lockflight.policy.steps.changes import (
+    rollbacks_elsewhere,
     with_news,
 )
 from lockflight.policy.steps.destinations import (
@@ -212,10 +213,13 @@ def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[Ne
     return [first.with_fields(**ending, gate=setback.gate, reason=setback.reason), *others]
 
 
-def after_rollback(in_stack: ReleaseInStack) -> Iterator[NextStep]:
+def after_rollback(in_stack: ReleaseInStack, now: datetime) -> Iterator[NextStep]:
     """The step for a release that was rolled back, until a change asks for it or production has a higher version."""
     release = in_stack.release
-    for deployment_record in () if any(map(unused_in, in_stack.changes)) else release.status.environments:
+    # While the release still runs in another region, its rollback there comes before a fix.
+    if any(unused_in(each) or rollbacks_elsewhere(each, now) for each in in_stack.changes):
+        return
+    for deployment_record in release.status.environments:
         effective = in_stack.environments.get(deployment_record.name)
         if not deployment_record.rolled_back_at or not effective or effective.spec.tier is not Tier.PRODUCTION:
             continue
