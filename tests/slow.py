@@ -172,6 +172,9 @@ BROAD = (
     "tests/tables/transcripts/*",
     "tests/workflow/*",
     # The CRDs, the charts, and the web pages.
+    "tests/integration/admission/test_pod_security.py",
+    "tests/integration/admission/test_rights.py",
+    "tests/integration/admission/test_roles.py",
     "tests/integration/api/*",
     "tests/unit/charts/*",
     "tests/unit/web/*",
@@ -186,6 +189,10 @@ BROAD = (
     "tests/integration/admission/test_profiles.py",
     "tests/integration/admission/test_selftest.py",
     "tests/unit/policy/supply_chain/test_source.py",
+    # They read the manual, or all of the source.
+    "tests/unit/api/test_reasons.py",
+    "tests/unit/docs/*",
+    "tests/unit/test_one_answer.py",
     # It needs a program that ``make test`` does not compile.
     "tests/unit/admission/test_old_servers.py",
     # Our own tools, and that the fakes behave like what they stand for.
