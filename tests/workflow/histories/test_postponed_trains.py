@@ -196,6 +196,12 @@ async def test_a_release_without_a_promotion_shows_the_new_times_and_waits_for_u
     await bank.until("2027-02-16")
     assert await bank.gate(f"{CANDIDATE}-uat", "Cadence") == "PostponementPending"
 
+    # From its new time on, it could enter UAT whichever way the edit is decided.
+    await bank.until("2027-02-23", 8)
+    assert await bank.phase(f"{CANDIDATE}-uat") == "Waiting"
+    await bank.until("2027-02-23", 10)
+    assert await bank.phase(f"{CANDIDATE}-uat") == "AwaitingSignOff"
+
 
 async def test_a_late_fix_waits_and_moves_with_its_train(tmp_path):
     bank = await live(tmp_path)

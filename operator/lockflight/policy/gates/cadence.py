@@ -285,7 +285,8 @@ def _unknown_move(
 def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool) -> Verdict | None:
     """Return a closed verdict if the calendar's unapproved edit would delay the release's train.
 
-    That includes a train whose old time ran out while the edit waited for approval.
+    That includes a train whose old time ran out while the edit waited for approval. UAT only waits until its new time,
+    from which both versions of the calendar let the release in.
     """
     calendar, row, now, zone = place.calendar, place.train, place.now, trains(place.calendar).zone
     opens, name, later = attrgetter("production" if is_production else "candidate"), place.train_name, None
@@ -297,7 +298,7 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
         when = "at once" if now >= opens(row) else f"from {local_and_utc(opens(row), zone)}"
         otherwise = f"the train may go {when}, and what has not left by {until} takes the next one"
         later = current
-    if later is None:
+    if later is None or (not is_production and now >= later.candidate):
         return None
     tier = "production" if is_production else "UAT"
     message = (
@@ -307,7 +308,8 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
     )
     steps = _approval_steps(calendar, f"delays train {name}")
     if len(later.missed) == len(row.missed):
-        return _closed(reasons.POSTPONEMENT_PENDING, message, calendar, *steps)
+        retry_at = None if is_production else later.candidate
+        return _closed(reasons.POSTPONEMENT_PENDING, message, calendar, *steps, retry_at=retry_at)
     # The deadlines of its next train would be too late for this decision.
     by = later.production if now < later.production else later.production_until
     urgent = (each.with_fields(by=by) for each in steps)

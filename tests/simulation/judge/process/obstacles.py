@@ -687,6 +687,10 @@ class Case:
         train = calendar.train(self._train_number())
         if not self.reading.has_come(train.production if self.is_production else train.candidate):
             yield Obstacle(3, "train", f"train {train.name} is not due")
+        elif not self.is_production and not self.runs_already:
+            delayed = self.facts.edited_calendar.train(self._train_number()).candidate
+            if not self.reading.has_come(delayed):
+                yield Obstacle(30, "a waiting postponement", "an edit that waits for approval would delay its tests")
 
     def _train_number(self) -> int:
         if "Replacement" in self.routes:
