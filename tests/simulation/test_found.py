@@ -324,6 +324,14 @@ HISTORIES = {
         step("build", release="first", flaw="develop"),
         step("follow", release="first"),
     ),
+    "an edit voids the confirmation of an inherited condition": (
+        Settings(),
+        step("approve_rules"),
+        *ready_for_its_train("first"),
+        step("decide", release="first", by="conrad", condition=True),
+        step("cancel", release="first"),
+        *(step(each, release="first") for each in ("change", "confirm", "edit_change", "approve", "wait_for")),
+    ),
     "an expired change gets a new schedule": (
         Settings(),
         step("approve_rules"),

@@ -109,7 +109,9 @@ class ProcessStage(HubStage):
         self.cluster.put(stored | {"status": status | {field: [*status.get(field, ()), entry]}})
         named = {number for key in ("confirms", "takesBack", "answers") for number in entry.get(key, ())}
         for each in (each for each in status.get("inheritedPauses", ()) if each["number"] in named):
-            self.model.ended_elsewhere(each["change"], "hold" if each["type"] == "Held" else each["text"])
+            confirmed_in = name_in_model(manifest) if each["number"] in entry.get("confirms", ()) else None
+            text = "hold" if each["type"] == "Held" else each["text"]
+            self.model.ended_elsewhere(each["change"], text, confirmed_in)
         self.model.appended(manifest["kind"], name_in_model(manifest), field, entry, self.now())
 
     async def write(self, manifest: Manifest) -> None:

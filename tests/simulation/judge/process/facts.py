@@ -145,6 +145,8 @@ class Change:
     """Of the requester, to deferrals."""
     ended_elsewhere: set[str] = field(default_factory=set)
     """The texts of its conditions and deferrals, or ``hold``, if people have ended that in another change."""
+    confirmed_for: list[tuple[Change, str]] = field(default_factory=list)
+    """The conditions of other changes that were confirmed in this edition, each with its text."""
     uses: list[Promotion] = field(default_factory=list)
     replaced_train: int | None = None
     """The one that ``replaces`` meant when it was written."""
@@ -403,6 +405,10 @@ class Facts(Verdicts):
             change.replaced_train = self.calendar.number_of(spec["replaces"]["train"])
         change.spec, change.edition = spec, self.moment()
         change.editors.add(by)
+        # A confirmation is an approval, so an edit voids it.
+        while change.confirmed_for and not change.uses and "cancel" not in spec:
+            other, text = change.confirmed_for.pop()
+            other.ended_elsewhere.discard(text)
 
     def appended(self, kind: str, name: str, where: str, entry: Json, now: datetime) -> None:
         """An entry was added to the list ``where`` of an object's status."""
@@ -428,10 +434,12 @@ class Facts(Verdicts):
                 (self.freezes if kind == "FreezeWindow" else self.rules)[name].words.append(word)
                 self.count_approvals_of_rules(now)
 
-    def ended_elsewhere(self, name: str, text: str) -> None:
+    def ended_elsewhere(self, name: str, text: str, confirmed_in: str | None = None) -> None:
         """A name may have belonged to several changes."""
         for change in (each for each in self.changes.values() if each.name == name):
             change.ended_elsewhere.add(text)
+            if confirmed_in is not None:
+                self.changes[confirmed_in].confirmed_for.append((change, text))
 
     def set_back(self, release: Release, what: str, **details: Any) -> None:
         release.setbacks.append(Setback(self.moment(), what, **details))
