@@ -519,6 +519,9 @@ class Case:
         if not (verified := [each for each in verified if each.started > rejected]):
             return "withdrawn"
         states = [_sign_off(each, self.reading) for each in verified]
+        # What was rejected is never skipped, so even an emergency needs the new sign-off.
+        if "" not in states and any(map(self.reading.is_rejected, own)):
+            return "rejected"
         if self.is_strict:
             is_clean = own[-1] is verified[-1] and len({*states}) == 1 and not verified[-1].spec.get("abort")
             return states[-1] if is_clean and (states[-1] or own[-1].phase == "Succeeded") else "doubtful"
